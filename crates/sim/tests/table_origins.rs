@@ -131,6 +131,23 @@ fn restored_records_before_the_first_row_stop_the_table() {
 }
 
 #[test]
+fn a_restore_that_undoes_a_compaction_stops_an_append_table() {
+    let stops = |is_compacted: bool| {
+        let mut world = World::default();
+        world.produce(5);
+        world.progress.pass_compacted(0, 4);
+        world.move_to(5);
+        let restore =
+            Restore { topic_id: TopicId([1; 16]), saved_id: world.progress.topic_id, starts: vec![0], ends: vec![5] };
+        if !is_compacted {
+            world.progress.undo_compaction();
+        }
+        world.progress.clone().follow(&restore, &world.delete()).is_err()
+    };
+    assert_eq!([false, true].map(stops), [true, false]);
+}
+
+#[test]
 fn a_late_start_in_one_topic_stops_no_restore_of_another() {
     let mut world = World::default();
     world.produce(5);

@@ -5,7 +5,7 @@
 
 use chronik_iceberg::{Field as Column, Type};
 
-use crate::identity::{Names, wanted_name};
+use crate::identity::{Names, needs_other_name, wanted_name};
 use crate::inherited;
 use crate::mapping::{FirstUse, Mapping};
 use crate::record::Record;
@@ -49,7 +49,7 @@ fn arrange(columns: &mut [Column], parent: &str, mapping: &Mapping) {
         }
     }
     let first_use = |column: &Column| origins.get(&column.id)?.first;
-    let places = Vec::from_iter((0..columns.len()).filter(|place| first_use(&columns[*place]).is_some()));
+    let mut places = Vec::from_iter((0..columns.len()).filter(|place| first_use(&columns[*place]).is_some()));
     if places.is_sorted_by_key(|place| first_use(&columns[*place])) {
         return;
     }
@@ -58,6 +58,7 @@ fn arrange(columns: &mut [Column], parent: &str, mapping: &Mapping) {
     unnamed.sort_by_key(first_use);
     places.iter().zip(unnamed).for_each(|(place, column)| columns[*place] = column);
     let mut names = Names::of(columns, parent.is_empty());
+    places.sort_by_key(|place| needs_other_name(&origins[&columns[*place].id]));
     for place in places {
         let is_branch = first_use(&columns[place]).is_some_and(|first| first.is_branch);
         let named = columns.iter().filter(|other| !other.name.is_empty());

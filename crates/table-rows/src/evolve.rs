@@ -8,7 +8,7 @@ use chronik_iceberg::{Field as Column, Type as ColumnType};
 use chronik_schema::{Field, RecordError, Struct, Type};
 
 use crate::convert::{column_type, compound_type};
-use crate::identity::{Evidence, Names, Rivals, Scope, assign, wanted_name};
+use crate::identity::{Evidence, Names, Rivals, Scope, assign, needs_other_name, wanted_name};
 use crate::inherited;
 use crate::layout::{Layout, ROOT_ID};
 use crate::limits::{COLUMNS_MAX, DEPTH_MAX, MAPPING_BYTES_MAX};
@@ -130,6 +130,13 @@ impl Evolver<'_> {
         self.forget_false_names(columns);
         let origins = Vec::from_iter(columns.iter().filter_map(|column| self.origins.get(&column.id)));
         scope.is_renumbered = scope.shows_renumbering(members.fields, &origins);
+        let may_be_renamed = |id: &i32| {
+            scope.is_renumbered
+                && self.origins.get(id).is_some_and(|origin| scope.may_be_rename(origin, members.fields, &origins))
+        };
+        for id in Vec::from_iter(columns.iter().map(|column| column.id).filter(may_be_renamed)) {
+            self.origins.entry(id).and_modify(|origin| origin.reused_from = Some(scope.schema_id.max(origin.schema)));
+        }
         let is_branch = members.struct_name.is_none();
         let siblings: HashSet<&str> = members.fields.iter().map(|field| field.name.as_str()).collect();
         let found = self.find(columns, members, scope);
@@ -170,6 +177,7 @@ impl Evolver<'_> {
             }
         }
         let mut names = Names::of(columns, depth == 1);
+        unnamed.sort_by_key(|id| needs_other_name(&self.origins[id]));
         for id in unnamed {
             let index = columns.iter().position(|column| column.id == id).expect("a filled column stays");
             let former =

@@ -172,6 +172,22 @@ impl Scope<'_> {
         })
     }
 
+    /// Returns whether the move of a column's name to another number may as well be a rename, whose old name a new field has taken.
+    /// One of the two versions then has a further name and a further number; their IDs do not tell which is the later.
+    pub(crate) fn may_be_rename(self, origin: &Origin, fields: &[Field], origins: &[&Origin]) -> bool {
+        let moved =
+            fields.iter().find(|field| field.name == origin.name && self.has_number(field, origin) == Some(false));
+        let is_deliberate = self.message.is_some_and(|message| !is_numbered_by_position(message));
+        let Some(moved) = moved.filter(|_| is_deliberate && !origin.is_renumbered) else { return false };
+        let on_old_number = fields.iter().find(|field| self.has_number(field, origin) == Some(true));
+        let on_new_number = origins.iter().find(|other| self.has_number(moved, other) == Some(true));
+        match (on_old_number, on_new_number) {
+            (Some(field), None) => origins.iter().all(|other| other.name != field.name),
+            (None, Some(other)) => fields.iter().all(|field| field.name != other.name),
+            _ => false,
+        }
+    }
+
     /// Returns whether a version of this Protobuf message has filled the column.
     pub(crate) fn has_numbered(self, origin: &Origin) -> bool {
         self.message.is_some_and(|message| origin.numbers.contains_key(message))
@@ -285,14 +301,19 @@ impl Names {
 
     /// Returns a free name. It has no dot, because Iceberg cannot tell `a.b` from the field `b` of the struct `a`.
     pub(crate) fn take(&mut self, wanted: &str) -> String {
-        let base = if wanted.is_empty() {
-            "_".to_owned()
-        } else {
-            wanted.replace(|character: char| character == '.' || character.is_control(), "_")
-        };
+        let base = if wanted.is_empty() { "_".to_owned() } else { wanted.replace(is_replaced, "_") };
         let mut candidates = [base.clone()].into_iter().chain((2..).map(|number| format!("{base}_{number}")));
         candidates.find(|name| self.0.insert(name.to_lowercase())).expect("the candidates have no end")
     }
+}
+
+/// Returns whether the column of a field cannot have its name. It is named after the others, so that `a.b` leaves them `a_b`.
+pub(crate) fn needs_other_name(origin: &Origin) -> bool {
+    !origin.is_branch && origin.name.contains(is_replaced)
+}
+
+fn is_replaced(character: char) -> bool {
+    character == '.' || character.is_control()
 }
 
 /// Returns the name for a column. A field that has one of `others` for another type gets the type as a suffix.

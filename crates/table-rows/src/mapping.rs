@@ -81,6 +81,10 @@ pub(crate) struct Origin {
     /// A schema has given a field of this Protobuf message another number, so the numbers identify no field.
     #[serde(rename = "renumbered", skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_renumbered: bool,
+    /// The schemas from this ID on have another number for the name than those before. Either the field was renumbered, as the table
+    /// assumes, or it was renamed and another has taken its name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reused_from: Option<i32>,
     /// Set until the table has first caught up with the column. An earlier record may still change its name and place.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) first: Option<FirstUse>,
@@ -230,6 +234,13 @@ impl Mapping {
         if self.schemas.len() > NOTED_SCHEMAS_MAX {
             self.schemas.pop_first();
         }
+    }
+
+    /// Returns whether a column may have the values of two Protobuf fields: it has records from before and after its name
+    /// may have been reused.
+    pub fn may_mix_fields(&self) -> bool {
+        let mut changes = self.origins.values().filter_map(|origin| origin.reused_from);
+        changes.any(|id| self.schemas.range(..id).next().is_some() && self.schemas.range(id..).next().is_some())
     }
 
     /// Returns whether version 0.13 may have filled a column wrongly. It took a Protobuf field that got the number of another

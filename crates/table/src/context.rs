@@ -9,6 +9,8 @@ use std::sync::{Arc, OnceLock};
 use chronik_runtime::config::tables::{TablesConfig, TablesPlace};
 use chronik_state::ids::TimestampMs;
 use chronik_state::ids::TopicId;
+use chronik_state::metadata::Topic;
+use chronik_state::metadata::configs::TopicSettings;
 use chronik_state::table::{Heartbeat, SetBack, Standing, are_keys_current};
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
@@ -67,6 +69,12 @@ struct KeyMemory {
 }
 
 impl Context {
+    pub(crate) fn topic_settings(&self, topic: &Topic) -> TopicSettings {
+        let handles = &self.tables.handles;
+        let (image, node) = (handles.metadata.image(), handles.config.node_id.to_string());
+        TopicSettings::resolve(&topic.configs, handles.live.load().layers(&image, &node))
+    }
+
     pub(crate) fn new(tables: Arc<Tables>) -> Context {
         let config = &tables.handles.config;
         let (budget, turns) = (Budget::of(config), Semaphore::new(config.tables.threads));

@@ -186,6 +186,7 @@ impl Converter {
         if count > 0 && gaps_are_removals {
             let gap = Gap::Compacted { count, delete_retention_ms: self.delete_retention_ms, is_copy };
             self.progress.pass_gap(partition, gap, self.reading)?;
+            self.progress.pass_compacted(partition, next_offset);
         }
         Ok(next_offset)
     }

@@ -10,7 +10,6 @@ use chronik_iceberg::Content;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::ids::random_u32;
 use chronik_state::ids::{BrokerId, Offset, TimestampMs};
-use chronik_state::metadata::configs::TopicSettings;
 use chronik_state::metadata::{Image, Partition, Topic};
 use chronik_state::table::{Gap, KeyScope, Mode, Phase, Position, Reading, Report, SetBack};
 use chronik_table_rows::{Options, RowWriter};
@@ -195,10 +194,7 @@ impl OpenTable<'_> {
 
     fn converter(&self, image: &Image, topic: &Topic, ends: &Ends, set_backs: &[SetBack]) -> Converter {
         let (handles, budget, mode) = (&self.context.tables.handles, self.context.budget, self.progress.mode);
-        let settings = TopicSettings::resolve(
-            &topic.configs,
-            handles.live.load().layers(image, &handles.config.node_id.to_string()),
-        );
+        let settings = self.context.topic_settings(topic);
         let schemas = handles.schemas.value_schemas(Arc::clone(&topic.name), !(handles.enforces_acls)());
         let has_partitions = topic.partitions.len() > 1;
         let stable_ends = || {

@@ -143,6 +143,7 @@ impl<'a> OpenTable<'a> {
         let files = self.manifests.iter().map(live_files).sum();
         let stale_rows = self.progress.doubled_rows.saturating_add(self.progress.undeleted_rows).min(rows);
         let is_level_13 = self.context.tables.handles.metadata.image().is_level_13();
+        let flaws = Flaws { may_mix_fields: self.mapping.may_mix_fields(), ..self.progress.flaws() };
         Head {
             directory: self.loaded.address.directory.clone(),
             metadata_location: self.loaded.metadata_location.clone(),
@@ -160,7 +161,7 @@ impl<'a> OpenTable<'a> {
                 stale_rows,
                 has_counted_keys: self.progress.has_counted_keys,
                 has_guessed_order: self.progress.has_guessed_order,
-                flaws: if is_level_13 { self.progress.flaws() } else { Flaws::default() },
+                flaws: if is_level_13 { flaws } else { Flaws::default() },
             },
             committed_ms: changed_ms,
             complete_ms: if self.progress.is_first_copy { 0 } else { complete_ms },

@@ -75,6 +75,8 @@ struct Stored {
     lacked_offsets: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     passed_ends: Vec<i64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    compacted_ends: Vec<i64>,
 }
 
 /// The fields of an [`Origin`], in their order.
@@ -138,6 +140,7 @@ pub(crate) fn properties(progress: &Progress) -> Properties {
         reached_key_schemas: Vec::from_iter(progress.reached_key_schemas.clone()),
         growth: progress.growth,
         passed_ends: progress.passed_ends.clone(),
+        compacted_ends: progress.compacted_ends.clone(),
         lacked_offsets: progress.lacked_offsets,
         origins: progress.origins.iter().map(store_origin).collect(),
         first_copy: progress.is_first_copy,
@@ -237,6 +240,7 @@ fn parse(json: &str) -> Option<Progress> {
         reached_key_schemas: stored.reached_key_schemas.into_iter().collect(),
         growth: stored.growth,
         passed_ends: stored.passed_ends,
+        compacted_ends: stored.compacted_ends,
         lacked_offsets: stored.lacked_offsets,
         origins: stored.origins.into_iter().map(parse_origin).collect::<Option<_>>()?,
         is_first_copy: stored.first_copy,

@@ -76,7 +76,7 @@ impl Tables {
         }
     }
 
-    /// Returns `None` for a table that is lost, damaged or at a former place, for which a rebuild is the remedy. An outage is none of these.
+    /// Returns `None` for a table that is lost, damaged or at a former place, for which a rebuild is the remedy. An outage or a denial is none of these.
     async fn metadata_to_compare(&self, name: &str) -> Result<Option<Bytes>, String> {
         let is_here = |table: &Arc<Table>| {
             let catalog = self.catalog(&self.catalog_of_readers);
@@ -84,7 +84,7 @@ impl Tables {
         };
         let Some(table) = self.record(name).filter(is_here) else { return Ok(None) };
         let cause = match timeout(LOAD_TIMEOUT, self.read_metadata(name, &table)).await {
-            Ok(Err(CatalogError::Unavailable(cause))) => cause,
+            Ok(Err(CatalogError::Unavailable(cause) | CatalogError::Refused(cause))) => cause,
             Ok(read) => return Ok(read.ok().flatten().map(|(_, json)| json)),
             Err(_) => format!("no answer within {} s", LOAD_TIMEOUT.as_secs()),
         };

@@ -201,6 +201,8 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
     let old = "version 0.13 has written rows of this table. They may have Debezium's placeholder for a value, a key that was \
                deleted in an added partition, a Protobuf value in another column, or a rounded JSON number. `table rebuild` \
                replaces them by the records that the topic still has";
+    let mixed = "a Protobuf name has had two numbers, and the table takes that for one field. If the first field was renamed and a \
+                 new one took its name, the column of that name has the values of both: tell them apart by `_schema_id`";
     let stale = format!(
         "keys are in several partitions, or the writer has restarted before it had caught up, so rows may be doubled or stale ({stale_rows}). {fix}"
     );
@@ -209,6 +211,7 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
         (table.missed_offsets(), missed),
         (guessed_rows, guessed.as_str()),
         (u64::from(open.has_old_rows), old),
+        (u64::from(open.may_mix_fields), mixed),
         (stale_rows, stale.as_str()),
         (bad_rows, bad.as_str()),
     ];
@@ -221,7 +224,7 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
 /// The same for a table that is switched off, or whose topic was deleted. Readers still get its rows.
 fn flaws_while_off(table: &Table, stale_rows: u64, has_namesake: bool) -> Option<String> {
     let (bad_rows, guessed_rows) = (table.head.totals.bad_rows, table.guessed_rows());
-    let wrong = OpenFlaws { bad_rows, stale_rows, guessed_rows, has_old_rows: false }.summary();
+    let wrong = OpenFlaws { bad_rows, stale_rows, guessed_rows, ..OpenFlaws::default() }.summary();
     let missed = "records were deleted before the table got them. `table resume` acknowledges that";
     let namesake = "the table has the rows of an earlier topic of this name, and gets none of the present one. \
                     Set chronik.table on that topic, or run `table delete`";

@@ -5,10 +5,13 @@ import time
 import uuid
 
 from harness import commands
+from harness.backups import Backups, records
 from harness.commands import REFUSED
 from harness.context import equal, eventually
 from harness.registry import case
 from harness.schema_registry import Registry, framed
+from harness.status import wait_for_problem
+from harness.store import Directory
 from harness.table_readers import Readers
 from harness.tables import PLACEHOLDER, body, configure, rebuild, resume, send, until
 
@@ -227,6 +230,36 @@ def a_rebuild_keeps_the_columns_of_a_reused_number_and_of_two_types(cx):
     assert until(cx.broker, topic, rows=2, behind_offsets=0)["location"] != location
     rows = sorted(Readers.of(cx.broker).duckdb(topic), key=lambda row: row["_offset"])
     equal([[row[name] for name in ("price", "email", "price_string", "phone")] for row in rows], [[3, "e", None, None], [None, None, "x", "p"]])
+
+
+@case(**OWN)
+def a_protobuf_name_that_may_have_passed_to_a_new_field_is_a_problem(cx):
+    topic, registry = cx.topic(1, {"chronik.table": "append", "chronik.table.interval.ms": "50"}), Registry(cx.broker)
+    for rows, fields in enumerate(["int64 price = 1;", "int64 price_cents = 1; int64 price = 2;"], 1):
+        commands.run(cx, "cluster", "status")
+        schema_id = registry.register(f"{topic}-value", f'syntax = "proto3"; message Order {{ {fields} }}', schemaType="PROTOBUF")
+        send(cx, topic, [(None, framed(schema_id, b"\0\x08\x03"))])
+        found = until(cx.broker, topic, rows=rows, state="running")
+    assert "has had two numbers" in found["reason"], found
+    equal(wait_for_problem(cx, "INCOMPLETE_TABLES")["examples"], [f"{topic} has a column that may mix two Protobuf fields"])
+    resume(cx.broker, topic)
+    commands.run(cx, "cluster", "status")
+
+
+@case(**OWN)
+def an_append_table_stops_when_a_restore_undoes_a_compaction(cx):
+    topic, backups = cx.topic(), Backups(cx, Directory(cx))
+    send(cx, topic, [(b"key", b"%d" % number) for number in range(10)])
+    backups("create")
+    configure(cx.broker, topic, {"cleanup.policy": "compact", "max.compaction.lag.ms": "100"})
+    eventually(lambda: len(records(cx, topic)) == 1, "the topic is compacted", timeout_s=100)
+    configure(cx.broker, topic, {"cleanup.policy": "delete", "chronik.table": "append", "chronik.table.interval.ms": "50"})
+    until(cx.broker, topic, rows=1, behind_offsets=0)
+    commands.run(cx, "topic", "delete", topic, "--yes")
+    backups("restore", topic, "--set", "chronik.table=append")
+    assert "may have brought back records" in until(cx.broker, topic, state="stopped")["reason"]
+    rebuild(cx, topic)
+    until(cx.broker, topic, rows=10)
 
 
 @case(**OWN)

@@ -137,8 +137,10 @@ def a_rebuild_is_refused_while_the_store_is_away(cx):
     node = tables.single_node(cx, store := S3(cx))
     send(cx, topic := cx.topic(configs=ON), [(None, b"a")])
     tables.until(node, topic, rows=1)
-    store.fail("away")
-    assert "cannot be compared with the schemas" in tables.refused_rebuild(cx, topic)
+    for kind in "away", "forbidden":
+        fault = store.fail(kind)
+        assert "cannot be compared with the schemas" in tables.refused_rebuild(cx, topic)
+        store.faults.remove(fault)
 
 
 @breadth

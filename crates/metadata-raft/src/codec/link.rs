@@ -42,6 +42,8 @@ struct Mirror {
     phase: u32,
     #[prost(sint64, tag = "6")]
     since_ms: i64,
+    #[prost(bool, tag = "7")]
+    was_compacted: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -124,9 +126,9 @@ impl TryFrom<Link> for LinkRecord {
 }
 
 impl From<&state::Mirror> for Mirror {
-    fn from(state::Mirror { source, phase, since_ms }: &state::Mirror) -> Self {
+    fn from(&state::Mirror { ref source, phase, since_ms, was_compacted }: &state::Mirror) -> Self {
         let state::Source { link, cluster_id, topic, topic_id } = source.clone();
-        Mirror { link, cluster_id, topic, topic_id: topic_id.0.to_vec(), phase: *phase as u32, since_ms: *since_ms }
+        Mirror { link, cluster_id, topic, topic_id: topic_id.0.to_vec(), phase: phase as u32, since_ms, was_compacted }
     }
 }
 
@@ -139,6 +141,7 @@ impl TryFrom<Mirror> for state::Mirror {
             source: state::Source { link: mirror.link, cluster_id: mirror.cluster_id, topic: mirror.topic, topic_id },
             phase: *state::Phase::ALL.get(mirror.phase as usize).ok_or(CodecError::UnknownKind)?,
             since_ms: mirror.since_ms,
+            was_compacted: mirror.was_compacted,
         })
     }
 }
@@ -238,7 +241,7 @@ mod tests {
             LinkRecord::Quota { entity: entity.clone(), cluster_id },
             LinkRecord::Quota { entity, cluster_id: None },
         ];
-        let mirror = |phase| Some(state::Mirror { source: source.clone(), phase, since_ms: 9 });
+        let mirror = |phase| Some(state::Mirror { source: source.clone(), phase, since_ms: 9, was_compacted: true });
         records.extend(state::Phase::ALL.map(|phase| LinkRecord::Mirror { topic, mirror: mirror(phase) }));
         for record in records.into_iter().map(Record::Link) {
             let mut bytes = Vec::new();

@@ -77,6 +77,8 @@ pub struct TableHead {
     guessed_rows: u64,
     #[prost(bool, tag = "21")]
     has_old_rows: bool,
+    #[prost(bool, tag = "22")]
+    may_mix_fields: bool,
 }
 
 impl From<&TableRecord> for Table {
@@ -136,7 +138,7 @@ impl From<Head> for TableHead {
             has_guessed_order,
             flaws,
         } = totals;
-        let Flaws { bad_sequence, stale_sequence, guessed_rows, has_old_rows } = flaws;
+        let Flaws { bad_sequence, stale_sequence, guessed_rows, has_old_rows, may_mix_fields } = flaws;
         let (topic_id, mode) = (topic_id.0.to_vec(), mode.name().to_owned());
         TableHead {
             directory,
@@ -158,6 +160,7 @@ impl From<Head> for TableHead {
             stale_sequence,
             guessed_rows,
             has_old_rows,
+            may_mix_fields,
             committed_ms,
             complete_ms,
         }
@@ -179,8 +182,8 @@ impl TryFrom<TableHead> for Head {
             has_guessed_order,
             ..
         } = head;
-        let TableHead { bad_sequence, stale_sequence, guessed_rows, has_old_rows, .. } = head;
-        let flaws = Flaws { bad_sequence, stale_sequence, guessed_rows, has_old_rows };
+        let TableHead { bad_sequence, stale_sequence, guessed_rows, has_old_rows, may_mix_fields, .. } = head;
+        let flaws = Flaws { bad_sequence, stale_sequence, guessed_rows, has_old_rows, may_mix_fields };
         let totals = Totals {
             rows,
             bad_rows,
@@ -237,7 +240,13 @@ mod tests {
                 stale_rows: 14,
                 has_counted_keys: true,
                 has_guessed_order: true,
-                flaws: Flaws { bad_sequence: 15, stale_sequence: 16, guessed_rows: 17, has_old_rows: true },
+                flaws: Flaws {
+                    bad_sequence: 15,
+                    stale_sequence: 16,
+                    guessed_rows: 17,
+                    has_old_rows: true,
+                    may_mix_fields: true,
+                },
             },
             committed_ms: 10,
             complete_ms: 11,

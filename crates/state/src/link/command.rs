@@ -169,7 +169,12 @@ impl Controller {
                     (source.cluster_id, source.topic_id) = (successor.cluster_id.clone(), successor.topic_id);
                     partitions = successor.partitions;
                 }
-                self.replace(topic, *new_id, partitions, Mirror { source, phase: Phase::Copying, since_ms })
+                self.replace(
+                    topic,
+                    *new_id,
+                    partitions,
+                    Mirror { source, phase: Phase::Copying, since_ms, was_compacted: false },
+                )
             }
             Command::Open { .. } | Command::Reverse(_) => refuse("The promotion was cancelled."),
         }
@@ -208,7 +213,7 @@ impl Controller {
             return Err(MetadataError::InvalidRequest(text));
         }
         let since_ms = phase_start(reversal.opened_ms, now_ms);
-        let mirror = Mirror { source: reversal.source.clone(), phase: Phase::Copying, since_ms };
+        let mirror = Mirror { source: reversal.source.clone(), phase: Phase::Copying, since_ms, was_compacted: false };
         // A new leader may have records that the comparison has not listed.
         let compared = match &reversal.kept {
             Some(kept) => Some(kept.iter().map(|kept| kept.leader_epoch).collect()),

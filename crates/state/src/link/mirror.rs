@@ -29,6 +29,8 @@ pub struct Mirror {
     pub phase: Phase,
     /// The start of the phase. It grows with each phase and across a reversal, so it tells which of two topics has opened last.
     pub since_ms: TimestampMs,
+    /// Its source has ended its compaction. It lacks the removed records, which a restore of the source may bring back.
+    pub was_compacted: bool,
 }
 
 /// The stage in the life of a mirror.

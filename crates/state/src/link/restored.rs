@@ -145,7 +145,7 @@ impl Controller {
             records.push(mirror_record(id, Mirror { source, ..Mirror::clone(mirror) }));
             // A restore that undoes a compaction brings back records below the end of the mirror.
             let lacks_records = !mirror.phase.is_open()
-                && self.topic_settings(&topic.configs).compact
+                && (mirror.was_compacted || self.topic_settings(&topic.configs).compact)
                 && uncompacted.contains(mirror.source.topic.as_str());
             for (index, partition) in topic.partitions.iter() {
                 let log = LogId { topic: id, partition: *index };

@@ -189,7 +189,7 @@ impl Controller {
                 topic: topic.name.clone(),
                 topic_id: topic.id,
             };
-            let mirror = Mirror { source, phase: Phase::Copying, since_ms: now_ms };
+            let mirror = Mirror { source, phase: Phase::Copying, since_ms: now_ms, was_compacted: false };
             let finding = match image.topic(&name) {
                 _ if topic.is_opened_from(image) => Some(Finding::Reversible),
                 Some(taken) if !upheld(Rule::NamesAreNotMerged) => {
@@ -300,6 +300,8 @@ impl Round<'_> {
         }
         let configs = self.controller.followed_configs(topic, source);
         if configs != *topic.configs {
+            let is_compacted = |configs: &ConfigMap| self.controller.topic_settings(configs).compact;
+            let ends_compaction = is_compacted(&topic.configs) && !is_compacted(&configs);
             let resource = ConfigResource { kind: ConfigResourceKind::Topic, name };
             let configs = configs.into_iter().map(|(name, value)| (name, Some(value))).collect();
             let command =
@@ -307,6 +309,10 @@ impl Round<'_> {
             let Decision { records, reply } = self.controller.alter_configs(&command, next_offset);
             reply.into_iter().collect::<Result<(), _>>()?;
             self.take(records);
+            if let Some(mirror) = self.controller.image().links().mirror(topic.id).filter(|_| ends_compaction) {
+                let mirror = Some(Mirror { was_compacted: true, ..Mirror::clone(mirror) });
+                self.take(alloc::vec![Record::Link(LinkRecord::Mirror { topic: topic.id, mirror })]);
+            }
         }
         Ok(())
     }

@@ -75,6 +75,8 @@ pub struct Progress {
     pub lacked_offsets: u64,
     /// By partition: the log start offset at which the table has begun, or to which it had to go on.
     pub passed_ends: Vec<Offset>,
+    /// By partition, in an append table: the end of the last offsets that compaction had left without records.
+    pub compacted_ends: Vec<Offset>,
     /// The last topics of the table, with the present one; empty while that is its first, and was not restored.
     pub origins: Vec<Origin>,
     /// The table has all records that were committed before this time. Until it first has, the time of its creation.
@@ -142,7 +144,7 @@ pub enum Stop {
     GivenUp { partition: i32 },
     #[error(
         "the restore may have brought back records before offset {offset} of partition {partition} that the table has passed, \
-         because they were deleted or an earlier restore lacked them. `table rebuild` writes a new table with all records of \
+         because they were deleted or compacted, or an earlier restore lacked them. `table rebuild` writes a new table with all records of \
          the topic; `table resume` goes on without them"
     )]
     PassedRecords { partition: usize, offset: Offset },

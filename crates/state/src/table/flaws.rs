@@ -22,6 +22,8 @@ pub struct Flaws {
     pub guessed_rows: u64,
     /// Version 0.13 has written rows of a kind in which it made mistakes.
     pub has_old_rows: bool,
+    /// A column may have the values of two Protobuf fields that have had its name.
+    pub may_mix_fields: bool,
 }
 
 /// The flaws that no operator has acknowledged.
@@ -33,17 +35,19 @@ pub struct OpenFlaws {
     pub stale_rows: u64,
     pub guessed_rows: u64,
     pub has_old_rows: bool,
+    pub may_mix_fields: bool,
 }
 
 impl OpenFlaws {
     /// Returns the words that follow the name of the table in the status; `None` without a flaw.
     pub fn summary(self) -> Option<String> {
-        let OpenFlaws { bad_rows, stale_rows, guessed_rows, has_old_rows } = self;
+        let OpenFlaws { bad_rows, stale_rows, guessed_rows, has_old_rows, may_mix_fields } = self;
         let parts = [
             (bad_rows > 0).then(|| format!("bad rows ({bad_rows})")),
             (stale_rows > 0).then(|| format!("doubled or stale rows (up to {stale_rows})")),
             (guessed_rows > 0).then(|| format!("rows whose order is a guess (up to {guessed_rows})")),
             has_old_rows.then(|| "rows that version 0.13 may have written wrongly".into()),
+            may_mix_fields.then(|| "a column that may mix two Protobuf fields".into()),
         ];
         let parts = Vec::from_iter(parts.into_iter().flatten());
         (!parts.is_empty()).then(|| format!("has {}", parts.join(", and ")))
@@ -95,13 +99,14 @@ impl Progress {
         (self.has_guessed_order, self.guessed_rows) = (true, open_rows.saturating_add(rows));
     }
 
-    /// Returns the flaws for the metadata.
+    /// Returns the flaws for the metadata, without those of the columns.
     pub fn flaws(&self) -> Flaws {
         Flaws {
             bad_sequence: self.bad_sequence,
             stale_sequence: self.stale_sequence,
             guessed_rows: self.guessed_rows.min(self.rows),
             has_old_rows: self.has_old_rows == Some(true),
+            may_mix_fields: false,
         }
     }
 }
@@ -143,6 +148,7 @@ impl Table {
             stale_rows: if is_new(totals.flaws.stale_sequence) { self.stale_rows(key_scope) } else { 0 },
             guessed_rows: self.guessed_rows(),
             has_old_rows: totals.flaws.has_old_rows && acknowledged == 0,
+            may_mix_fields: totals.flaws.may_mix_fields && acknowledged == 0,
         }
     }
 

@@ -130,6 +130,19 @@ impl Progress {
         }
     }
 
+    /// Notes that compaction has removed records before `end`. An upsert table needs none of them.
+    pub fn pass_compacted(&mut self, partition: usize, end: Offset) {
+        if !self.mode.is_upsert() {
+            self.compacted_ends.resize(self.compacted_ends.len().max(partition + 1), 0);
+            self.compacted_ends[partition] = end;
+        }
+    }
+
+    /// Notes that the table is about to follow a restore without compaction, which may have the records that compaction removed.
+    pub fn undo_compaction(&mut self) {
+        self.passed_ends = highest(&self.passed_ends, &mem::take(&mut self.compacted_ends));
+    }
+
     /// See [`Origin::has_holes`].
     pub fn pass_hole(&mut self) {
         let present = self.origins.iter_mut().filter(|origin| origin.topic_id == self.topic_id);
@@ -142,6 +155,7 @@ impl Progress {
         self.lacked_offsets = self.lacked_offsets.saturating_add(lacked);
         self.missed_offsets = self.missed_offsets.saturating_add(lacked);
         self.leave_topic();
+        self.compacted_ends.clear();
         self.add_origin(Origin { topic_id, ..Origin::default() });
     }
 

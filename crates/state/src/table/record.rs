@@ -274,7 +274,9 @@ impl Image {
                     head.totals.flaws = Flaws::default();
                 }
                 // A restored store repeats sequence numbers, and an idle table shows its old rows late.
-                let is_news = head.totals.flaws.has_old_rows && !table.head.totals.flaws.has_old_rows;
+                let (now, before) = (head.totals.flaws, table.head.totals.flaws);
+                let is_news =
+                    (now.has_old_rows && !before.has_old_rows) || (now.may_mix_fields && !before.may_mix_fields);
                 table.acknowledged_sequence = if is_news { 0 } else { table.acknowledged_sequence.min(head.sequence) };
                 // The acknowledged offsets of a deleted topic or a rolled back snapshot must not hide later ones.
                 let lineage = self.topic(name).and_then(|topic| crate::backup::Lineage::of(&topic.configs));

@@ -534,3 +534,34 @@ fn inherited_names_outlast_a_renamed_struct_and_a_rebuild_without_records() {
     (1..).zip(&sent).skip(1).for_each(|(id, value)| _ = table.send(id, value.clone()));
     assert_eq!(table.columns(), "payment (n_string string, n int)");
 }
+
+#[test]
+fn a_dotted_name_leaves_its_replacement_to_the_field_that_has_it() {
+    let schema = "{'type':'object','properties':{'user.id':{'type':'integer'},'user_id':{'type':'integer'}}}";
+    let mut table = Table::of(Format::Json, &[schema]);
+    table.send(1, json!({"user.id": 1, "user_id": 2}));
+    assert_eq!(table.values(), json!([{"user_id_2": 1, "user_id": 2}]));
+}
+
+#[test]
+fn a_protobuf_name_that_may_have_passed_to_another_field_is_noted() {
+    let may_mix = |message: &str, versions: [&str; 2], order: &[i32]| {
+        let schemas = versions.map(|fields| format!("syntax = 'proto3'; message {message} {{ {fields} }}"));
+        let mut table = Table::of(Format::Protobuf, &schemas);
+        table.registry.is_one_subject = true;
+        for id in order {
+            table.send(*id, json!({"id": 7}));
+            table.commit();
+        }
+        table.writer.mapping().may_mix_fields()
+    };
+    let (first, reused) = ("int64 id = 1; int64 price = 2;", "int64 id = 1; int64 price_cents = 2; int64 price = 3;");
+    // A schema that another subject has registered keeps its lower ID.
+    for versions in [[first, reused], [reused, first]] {
+        let found = [&[1, 2][..], &[2, 1], &[2]].map(|order| may_mix("Order", versions, order));
+        assert_eq!(found, [true, true, false], "{versions:?}");
+    }
+    assert!(!may_mix("Value", [first, reused], &[1, 2]), "Connect numbers this message by position");
+    let shifted = "int64 shop = 1; int64 id = 2; int64 price = 3;";
+    assert!(!may_mix("Order", [first, shifted], &[1, 2]), "all numbers have shifted");
+}

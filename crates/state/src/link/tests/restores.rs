@@ -87,6 +87,28 @@ fn a_mirror_follows_its_restored_source_only_up_to_the_restored_end() {
 }
 
 #[test]
+fn a_mirror_that_was_ever_compacted_is_stale_after_a_restore_without_compaction() {
+    let is_stale = |policies: &[&str]| {
+        let (mut west, mut east) = (with_mirror(), restoring("new east", &Lineage::new("east", SOURCE)));
+        let log = LogId { topic: MIRROR, partition: 0 };
+        let marks = vec![Mark { leader_epoch: 0, start_offset: 0, source_epoch: 0, has_batches: true }];
+        let partition = Some(MirrorPartition { marks, ..MirrorPartition::default() });
+        west.apply(&Record::Link(LinkRecord::Partition { log, partition }));
+        policies.iter().for_each(|policy| _ = sync(&mut west, 2, &alloc::format!("cleanup.policy={policy}"), ""));
+        open(&mut east);
+        let (own, effective) =
+            (ConfigMap::clone(&east.image().topic("t").unwrap().configs), configs("cleanup.policy=delete"));
+        let topics =
+            vec![SourceTopic { name: "t".into(), id: RESTORED, partitions: 2, own, effective, is_internal: false }];
+        let source = SourceCluster { cluster_id: "new east".into(), topics, ..SourceCluster::default() };
+        let records = west.sync_topics("east", &selection("*", ""), &source, &mut || MIRROR, (0, 1)).records;
+        apply(&mut west, &records);
+        west.image().links().partition(log).is_stale
+    };
+    assert_eq!([&["delete"][..], &["compact"], &["compact", "delete"]].map(is_stale), [false, true, true]);
+}
+
+#[test]
 fn copied_acls_pass_only_to_a_cluster_that_continues_all_mirrors() {
     let (mut west, mut east) = (with_mirror(), restoring("new east", &Lineage::new("east", SOURCE)));
     open(&mut east);
