@@ -82,6 +82,22 @@ def a_failover_without_the_registry_reuses_no_schema_id(cx):
 
 
 @case(fresh=True, only_chronik=True)
+def a_restore_reports_the_ids_that_a_replaced_registry_gives_other_meanings(cx):
+    node, backups = cx.broker, Backups(cx, Directory(cx))
+    cx.topic(name="orders", configs={"chronik.table": "append"})
+    Registry(node).register("com.shop.Order", avro("Order", "a"))
+    backups("create")
+    commands.run(cx, "topic", "delete", TOPIC, "--yes")
+    eventually(lambda: Registry(node).register("users-value", avro("User", "a")) == 1, "a new registry counts from 1")
+    assert "name other schemas in this cluster" in backups.run("restore", "orders", "--prefix", "copy.", code=commands.INCOMPLETE).out
+    assert "chronik.table" not in commands.run(cx, "topic", "describe", "copy.orders").out.replace("chronik.table.", "")
+    destroy(cx, [node])
+    node.start()
+    cx.topic(name="users")
+    assert "records of topic `users` have schema ids" in " ".join(backups.run("restore").error.split())
+
+
+@case(fresh=True, only_chronik=True)
 def a_restored_topic_gets_no_table_from_the_schemas_of_another_cluster(cx):
     node, backups = cx.broker, Backups(cx, Directory(cx))
     for name in "same", "other":

@@ -29,6 +29,7 @@ mod refusals;
 mod retention;
 mod retired;
 mod schema_ids;
+mod schema_versions;
 mod skipped;
 mod state;
 mod subjects;

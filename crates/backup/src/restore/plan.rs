@@ -232,16 +232,27 @@ async fn reduce(
     let live = metadata.topics.get(SCHEMAS_TOPIC).filter(|topic| topic.is_internal);
     if let Some(saved) = registry.as_ref().filter(|_| is_named || options.restores(Part::Schemas)) {
         match schemas::plan(cluster, &summary, label, saved.clone(), is_named, observer).await? {
-            Some(topic) => contents.topics.push(topic),
-            None => summary.lacks.extend(Box::pin(schema_ids::lacks(cluster, repository, saved, tail)).await?),
+            Some(topic) => {
+                if metadata.cluster_id.as_deref() != Some(&*summary.cluster_id) {
+                    warnings::of_other_registry(&metadata, &contents.topics, observer);
+                }
+                contents.topics.push(topic);
+            }
+            None => {
+                let lacks = schema_ids::lacks(cluster, repository, (saved, tail), &mut contents.topics, observer);
+                summary.lacks.extend(Box::pin(lacks).await?);
+            }
         }
     } else if metadata.cluster_id.as_deref() == Some(&*summary.cluster_id) {
         if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
-            Box::pin(schema_ids::warn(cluster, live.is_some(), repository, (saved, tail), observer)).await;
+            let warned =
+                schema_ids::warn(cluster, live.is_some(), repository, (saved, tail), &mut contents.topics, observer);
+            summary.lacks.extend(Box::pin(warned).await);
         }
     } else if live.is_some() {
         if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
-            let guarded = schema_ids::guard_other_meanings(cluster, repository, (saved, tail), &mut contents.topics);
+            let guarded =
+                schema_ids::guard_other_meanings(cluster, repository, (saved, tail), &mut contents.topics, observer);
             summary.lacks.extend(Box::pin(guarded).await);
         }
         observer.remark(

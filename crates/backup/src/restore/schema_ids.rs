@@ -1,25 +1,21 @@
 //! Compares the saved schema registry with the one that the cluster keeps. A restore cannot write to that one.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use bytes::Bytes;
 use chronik_client::messages::fetch_request::{FetchPartition, FetchTopic};
 use chronik_client::messages::{FetchRequest, FetchResponse};
 use chronik_client::{Cluster, To, Uuid, message};
-use chronik_log::batch::batches;
-use chronik_log::records::{decompress, read_from};
 use chronik_operations::old_kafka::FETCH_BY_ID;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
-use chronik_state::table::TABLE_CONFIG;
+use chronik_state::table::{SUBJECTS_CONFIG, TABLE_CONFIG, subjects};
 use chronik_tier::backup::journal::slices;
 use chronik_tier::backup::{BackupError, Repository, Topic};
 use chronik_units::text::{harmless, listed};
-use serde_json::Value;
 use tokio::time::timeout;
 
+use super::schema_versions::Versions;
 use super::tail::Tail;
 use crate::chain::Chain;
 use crate::error::Error;
@@ -30,55 +26,49 @@ use crate::requests::{check, not_yet, patiently};
 const UNKNOWN: &str = "any schemas that were deleted since";
 const UNASKED_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_BYTES: i32 = 1 << 20;
-/// Twice the largest batch that the registry writes.
-const UNPACKED_BYTES_MAX: usize = 16 << 20;
 
-/// The subject, the id, and a hash of the text.
-type Schema = (String, i64, u64);
-
-/// The versions that the records before `next_offset` leave in a registry, by their keys.
-#[derive(Default)]
-struct Versions {
-    by_key: BTreeMap<Vec<u8>, Schema>,
-    next_offset: i64,
+/// The two registries.
+struct Compared {
+    saved: Versions,
+    live: Versions,
 }
 
-/// Returns a line for the schemas of `saved` that the cluster lacks under their subjects and ids.
+/// Returns the lines for a restore that is asked for the schemas, and keeps the registry of the cluster.
 pub(super) async fn lacks(
     cluster: &Cluster,
     repository: &Repository,
-    saved: &Topic,
-    tail: &Tail,
-) -> Result<Option<String>, Error> {
-    let live = match read_live(cluster).await {
+    saved: (&Topic, &Tail),
+    topics: &mut [Topic],
+    observer: &dyn Observer,
+) -> Result<Vec<String>, Error> {
+    match Compared::read(cluster, repository, saved).await {
         Err(Error::Cluster(error)) if error.is_denied() => {
-            return Ok(Some(format!("{UNKNOWN}: the check needs Read on {SCHEMAS_TOPIC}")));
+            Ok(vec![format!("{UNKNOWN}: the check needs Read on {SCHEMAS_TOPIC}")])
         }
-        live => live?,
-    };
-    let saved = read_saved(repository, saved, tail).await?;
-    cluster.restart_deadline();
-    let subjects = saved.subjects_missing_in(&live);
-    Ok((!subjects.is_empty()).then(|| {
-        format!(
-            "schemas of {}, which the registry of the cluster no longer has. To bring them back under their ids, restore \
-             {SCHEMAS_TOPIC} into an empty node, and run `chronik-server schema import` here with the URL of that node",
-            listed("subject", &subjects)
-        )
-    }))
+        read => read.map(|both| both.missing().into_iter().chain(both.guard(topics, observer)).collect()),
+    }
 }
 
-/// Warns of the lost schemas in a restore that is not asked for them, so a failed comparison does not stop it.
+/// Warns of the lost schemas in a restore that is not asked for them, so a failed comparison does not stop it. Returns the line of
+/// [`guard_other_meanings`].
 pub(super) async fn warn(
     cluster: &Cluster,
     has_registry: bool,
     repository: &Repository,
-    (saved, tail): (&Topic, &Tail),
+    saved: (&Topic, &Tail),
+    topics: &mut [Topic],
     observer: &dyn Observer,
-) {
+) -> Option<String> {
+    let mut line = None;
     let lost = match has_registry {
-        true => match timeout(UNASKED_TIMEOUT, lacks(cluster, repository, saved, tail)).await {
-            Ok(Ok(lost)) => lost,
+        true => match timeout(UNASKED_TIMEOUT, Compared::read(cluster, repository, saved)).await {
+            Ok(Ok(both)) => {
+                line = both.guard(topics, observer);
+                both.missing()
+            }
+            Ok(Err(Error::Cluster(error))) if error.is_denied() => {
+                Some(format!("{UNKNOWN}: the check needs Read on {SCHEMAS_TOPIC}"))
+            }
             Ok(Err(error)) => Some(format!("{UNKNOWN}: the check has failed: {error}")),
             Err(_) => {
                 Some(format!("{UNKNOWN}: the check takes too long; with --include schemas the restore waits for it"))
@@ -90,6 +80,7 @@ pub(super) async fn warn(
     if let Some(lost) = lost {
         observer.remark(&harmless(&format!("warning: the restore does not bring back {lost}")));
     }
+    line
 }
 
 /// Switches off the tables of the `topics` whose schema ids name other schemas in this cluster, which would type their records at
@@ -97,33 +88,74 @@ pub(super) async fn warn(
 pub(super) async fn guard_other_meanings(
     cluster: &Cluster,
     repository: &Repository,
-    (saved, tail): (&Topic, &Tail),
+    saved: (&Topic, &Tail),
     topics: &mut [Topic],
+    observer: &dyn Observer,
 ) -> Option<String> {
-    let (live, saved) = (read_live(cluster).await, read_saved(repository, saved, tail).await);
-    cluster.restart_deadline();
-    let (live, saved) = match (live, saved) {
-        (Ok(live), Ok(saved)) => (live, saved),
-        (Err(error), _) | (_, Err(error)) => return guard_all(topics, &error),
-    };
-    let subjects = saved.subjects_with_other_meanings(&live);
-    let mut names = Vec::new();
-    for topic in topics {
-        let saved_name =
-            topic.configs.get(RESTORE_CONFIG).and_then(|label| label.split(' ').next()).unwrap_or_default();
-        // The name of a record has no hyphen, so `TOPIC-eu-value` belongs to another topic.
-        if subjects.iter().any(|subject| subject.rsplit_once('-').is_some_and(|(name, _)| name == saved_name)) {
-            topic.configs.remove(TABLE_CONFIG);
-            names.push(topic.name.as_str());
-        }
+    match Compared::read(cluster, repository, saved).await {
+        Ok(both) => both.guard(topics, observer),
+        Err(error) => guard_all(topics, &error),
     }
-    (!names.is_empty()).then(|| {
-        format!(
-            "the schemas of {}, whose ids name other schemas in this cluster. Consumers would read wrong values, and no table is \
-             switched on",
-            listed("topic", &names)
-        )
-    })
+}
+
+impl Compared {
+    async fn read(cluster: &Cluster, repository: &Repository, (saved, tail): (&Topic, &Tail)) -> Result<Self, Error> {
+        let live = read_live(cluster).await;
+        let both = async { Ok(Compared { live: live?, saved: read_saved(repository, saved, tail).await? }) }.await;
+        cluster.restart_deadline();
+        both
+    }
+
+    /// Returns a line for the saved schemas that the cluster lacks under their subjects and ids.
+    fn missing(&self) -> Option<String> {
+        let subjects = self.saved.subjects_missing_in(&self.live);
+        (!subjects.is_empty()).then(|| {
+            format!(
+                "schemas of {}, which the registry of the cluster no longer has. To bring them back under their ids, restore \
+                 {SCHEMAS_TOPIC} into an empty node, and run `chronik-server schema import` here with the URL of that node",
+                listed("subject", &subjects)
+            )
+        })
+    }
+
+    /// See [`guard_other_meanings`]. It warns of the subjects that no topic is known to use.
+    fn guard(&self, topics: &mut [Topic], observer: &dyn Observer) -> Option<String> {
+        let subjects = self.saved.subjects_with_other_meanings(&self.live);
+        let (mut names, mut unclaimed) = (Vec::new(), subjects.clone());
+        for topic in topics {
+            let used = Vec::from_iter(subjects.iter().filter(|subject| may_use(topic, subject)));
+            if !used.is_empty() {
+                used.into_iter().for_each(|subject| _ = unclaimed.remove(subject));
+                topic.configs.remove(TABLE_CONFIG);
+                names.push(topic.name.as_str());
+            }
+        }
+        if !unclaimed.is_empty() {
+            observer.remark(&harmless(&format!(
+                "warning: the saved ids of {} name other schemas in this cluster. If restored records have them, consumers and \
+                 tables read wrong values",
+                listed("subject", &Vec::from_iter(unclaimed))
+            )));
+        }
+        (!names.is_empty()).then(|| {
+            format!(
+                "the schemas of {}, whose ids name other schemas in this cluster. Consumers would read wrong values, and no table is \
+                 switched on",
+                listed("topic", &names)
+            )
+        })
+    }
+}
+
+/// The name of a record has no hyphen, so `TOPIC-eu-value` belongs to another topic. A subject that is only such a name may type any table.
+fn may_use(topic: &Topic, subject: &str) -> bool {
+    let config = |name: &str| topic.configs.get(name).map_or("", String::as_str);
+    let is_listed = subjects(config(SUBJECTS_CONFIG)).any(|listed| listed == subject);
+    is_listed
+        || match subject.rsplit_once('-') {
+            Some((name, _)) => config(RESTORE_CONFIG).split(' ').next() == Some(name),
+            None => !matches!(config(TABLE_CONFIG), "" | "none"),
+        }
 }
 
 fn guard_all(topics: &mut [Topic], error: &Error) -> Option<String> {
@@ -197,76 +229,5 @@ async fn fetch(cluster: &Cluster, topic_id: Uuid, fetch_offset: i64) -> Result<(
     match records.is_empty() && fetch_offset < found.high_watermark {
         true => Err(silent()),
         false => Ok((records, found.high_watermark)),
-    }
-}
-
-impl Versions {
-    /// Applies the records up to `end_offset`. A response may end inside a batch.
-    fn add(&mut self, bytes: &[u8], end_offset: i64) -> Result<(), String> {
-        for batch in batches(bytes).map_while(Result::ok) {
-            if !batch.is_control() && batch.record_count() > 0 {
-                let unpacked = decompress(&batch, UNPACKED_BYTES_MAX).map_err(|error| error.to_string())?;
-                for record in read_from(&batch, &unpacked) {
-                    let record = record.map_err(|error| error.to_string())?;
-                    if (self.next_offset..end_offset).contains(&record.offset) {
-                        self.apply(record.key.unwrap_or_default(), record.value);
-                    }
-                }
-            }
-            self.next_offset = self.next_offset.max(batch.last_offset().saturating_add(1));
-        }
-        Ok(())
-    }
-
-    fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
-        match value.and_then(schema_of) {
-            Some(schema) => self.by_key.insert(key.to_vec(), schema),
-            None => self.by_key.remove(key),
-        };
-    }
-
-    fn subjects_with_other_meanings(&self, other: &Versions) -> BTreeSet<&str> {
-        let ids = BTreeSet::from_iter(other.by_key.values().map(|(_, id, _)| *id));
-        let meanings = BTreeSet::from_iter(other.by_key.values().map(|(_, id, text)| (*id, *text)));
-        let differing =
-            self.by_key.values().filter(|(_, id, text)| ids.contains(id) && !meanings.contains(&(*id, *text)));
-        differing.map(|(subject, ..)| subject.as_str()).collect()
-    }
-
-    fn subjects_missing_in(&self, other: &Versions) -> Vec<&str> {
-        let present = BTreeSet::from_iter(other.by_key.values());
-        let missing = self.by_key.values().filter(|schema| !present.contains(*schema));
-        Vec::from_iter(BTreeSet::from_iter(missing.map(|schema| schema.0.as_str())))
-    }
-}
-
-/// Returns none for the other values of the registry's topic.
-fn schema_of(value: &[u8]) -> Option<Schema> {
-    let (version, mut hasher) = (serde_json::from_slice::<Value>(value).ok()?, DefaultHasher::new());
-    version.get("schema")?.as_str()?.hash(&mut hasher);
-    Some((version.get("subject")?.as_str()?.to_owned(), version.get("id")?.as_i64()?, hasher.finish()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn registry(records: &[(&str, Option<(i64, &str)>)]) -> Versions {
-        let mut versions = Versions::default();
-        for (subject, schema) in records {
-            let value = schema
-                .map(|(id, text)| serde_json::json!({ "subject": subject, "id": id, "schema": text }).to_string());
-            versions.apply(subject.as_bytes(), value.as_deref().map(str::as_bytes));
-        }
-        versions
-    }
-
-    #[test]
-    fn a_schema_needs_its_subject_id_and_text() {
-        let saved =
-            registry(&[("a", Some((1, "x"))), ("b", Some((2, "x"))), ("c", Some((3, "x"))), ("d", Some((4, "x")))]);
-        let live =
-            [("a", Some((1, "x"))), ("b", Some((9, "x"))), ("c", Some((3, "y"))), ("d", Some((4, "x"))), ("d", None)];
-        assert_eq!(saved.subjects_missing_in(&registry(&live)), ["b", "c", "d"]);
     }
 }

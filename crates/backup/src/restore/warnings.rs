@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use chronik_client::Metadata;
 use chronik_operations::configs::GROUP;
 use chronik_tier::backup::{Contents, Group, Summary, Topic};
 use chronik_units::text::{harmless, listed};
@@ -116,6 +117,20 @@ pub(super) fn of_share_groups(groups: &[Group], observer: &dyn Observer) {
         observer.remark(&format!(
             "warning: {names}: unfinished records were deleted before the backup ({count}), and no operator had accepted \
              that loss. The restored group does not count them: produce these jobs again if they are needed"
+        ));
+    }
+}
+
+/// The registry of another cluster gives its own meanings to the ids in the records that this cluster has already.
+pub(super) fn of_other_registry(live: &Metadata, restored: &[Topic], observer: &dyn Observer) {
+    let restored = BTreeSet::from_iter(restored.iter().map(|topic| &topic.name));
+    let others = live.topics.values().filter(|topic| !topic.is_internal && !restored.contains(&topic.name));
+    let names = Vec::from_iter(others.map(|topic| topic.name.as_str()));
+    if !names.is_empty() {
+        observer.remark(&format!(
+            "warning: the cluster gets the schemas of the backup. If the records of {} have schema ids of an earlier registry, \
+             consumers and tables read them by other schemas from now on",
+            listed("topic", &names)
         ));
     }
 }

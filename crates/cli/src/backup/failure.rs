@@ -77,7 +77,7 @@ impl From<Error> for Failure {
             }
             Error::RegistryExists => failed(
                 Exit::Refused,
-                "to replace it by that of the backup, delete the topic `__schemas` first\n\
+                "to replace it by that of the backup, delete the topic `__schemas` first; the ids in the present topics then name other schemas\n\
                  to keep it, add --skip schemas",
             ),
         }

@@ -1,0 +1,133 @@
+//! Reads the versions of a schema registry from the records of its topic, and compares two registries.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use chronik_log::batch::batches;
+use chronik_log::records::{decompress, read_from};
+use serde_json::Value;
+
+/// Twice the largest batch that the registry writes.
+const UNPACKED_BYTES_MAX: usize = 16 << 20;
+
+/// The versions that the records before `next_offset` leave in a registry, by their keys.
+#[derive(Default)]
+pub(super) struct Versions {
+    by_key: BTreeMap<Vec<u8>, Schema>,
+    pub(super) next_offset: i64,
+}
+
+struct Schema {
+    subject: String,
+    version: i64,
+    id: i64,
+    /// A hash.
+    text: u64,
+    /// Each subject with its version.
+    references: Vec<(String, i64)>,
+}
+
+impl Versions {
+    /// Applies the records up to `end_offset`. A response may end inside a batch.
+    pub(super) fn add(&mut self, bytes: &[u8], end_offset: i64) -> Result<(), String> {
+        for batch in batches(bytes).map_while(Result::ok) {
+            if !batch.is_control() && batch.record_count() > 0 {
+                let unpacked = decompress(&batch, UNPACKED_BYTES_MAX).map_err(|error| error.to_string())?;
+                for record in read_from(&batch, &unpacked) {
+                    let record = record.map_err(|error| error.to_string())?;
+                    if (self.next_offset..end_offset).contains(&record.offset) {
+                        self.apply(record.key.unwrap_or_default(), record.value);
+                    }
+                }
+            }
+            self.next_offset = self.next_offset.max(batch.last_offset().saturating_add(1));
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
+        match value.and_then(schema_of) {
+            Some(schema) => self.by_key.insert(key.to_vec(), schema),
+            None => self.by_key.remove(key),
+        };
+    }
+
+    /// Returns the subjects with an id that names another schema in `other`.
+    pub(super) fn subjects_with_other_meanings(&self, other: &Versions) -> BTreeSet<&str> {
+        let theirs = BTreeSet::from_iter(other.meanings().map(|(_, id, meaning)| (id, meaning)));
+        let has_id = |id: i64| theirs.range((id, 0)..=(id, u64::MAX)).next().is_some();
+        let differing = self.meanings().filter(|(_, id, meaning)| has_id(*id) && !theirs.contains(&(*id, *meaning)));
+        differing.map(|(subject, ..)| subject).collect()
+    }
+
+    /// Returns the subjects with a schema that `other` lacks under that subject and its id.
+    pub(super) fn subjects_missing_in(&self, other: &Versions) -> Vec<&str> {
+        let present = BTreeSet::from_iter(other.meanings());
+        let missing = self.meanings().filter(|schema| !present.contains(schema));
+        Vec::from_iter(BTreeSet::from_iter(missing.map(|(subject, ..)| subject)))
+    }
+
+    /// Returns the subject and the id of each version, and a hash of its text and of all that it refers to.
+    fn meanings(&self) -> impl Iterator<Item = (&str, i64, u64)> {
+        let places =
+            BTreeMap::from_iter(self.by_key.values().map(|schema| ((&*schema.subject, schema.version), schema)));
+        self.by_key.values().map(move |schema| {
+            let (mut hasher, mut seen, mut open) = (DefaultHasher::new(), BTreeSet::new(), vec![schema]);
+            while let Some(next) = open.pop() {
+                next.text.hash(&mut hasher);
+                let referred = next.references.iter().map(|(subject, version)| (subject.as_str(), *version));
+                open.extend(
+                    referred.filter(|place| seen.insert(*place)).filter_map(|place| places.get(&place).copied()),
+                );
+            }
+            (schema.subject.as_str(), schema.id, hasher.finish())
+        })
+    }
+}
+
+/// Returns none for the other values of the registry's topic.
+fn schema_of(value: &[u8]) -> Option<Schema> {
+    let (json, mut hasher) = (serde_json::from_slice::<Value>(value).ok()?, DefaultHasher::new());
+    let place = |json: &Value| Some((json["subject"].as_str()?.to_owned(), json["version"].as_i64().unwrap_or(0)));
+    json["schema"].as_str()?.hash(&mut hasher);
+    let ((subject, version), references) = (place(&json)?, json["references"].as_array().into_iter().flatten());
+    let references = references.filter_map(place).collect();
+    Some(Schema { subject, version, id: json["id"].as_i64()?, text: hasher.finish(), references })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn registry(records: &[(&str, Option<(i64, &str)>)]) -> Versions {
+        let mut versions = Versions::default();
+        for (subject, schema) in records {
+            let value = schema
+                .map(|(id, text)| serde_json::json!({ "subject": subject, "id": id, "schema": text }).to_string());
+            versions.apply(subject.as_bytes(), value.as_deref().map(str::as_bytes));
+        }
+        versions
+    }
+
+    #[test]
+    fn a_schema_needs_its_subject_id_and_text() {
+        let saved =
+            registry(&[("a", Some((1, "x"))), ("b", Some((2, "x"))), ("c", Some((3, "x"))), ("d", Some((4, "x")))]);
+        let live =
+            [("a", Some((1, "x"))), ("b", Some((9, "x"))), ("c", Some((3, "y"))), ("d", Some((4, "x"))), ("d", None)];
+        assert_eq!(saved.subjects_missing_in(&registry(&live)), ["b", "c", "d"]);
+    }
+
+    #[test]
+    fn an_id_has_another_meaning_if_a_schema_that_it_refers_to_differs() {
+        let with_part = |id: i64, text: &str| {
+            let mut versions = registry(&[("part", Some((id, text)))]);
+            let whole = serde_json::json!({"subject": "whole", "id": 9, "schema": "w", "references": [{"subject": "part", "version": 0}]});
+            versions.apply(b"whole", Some(whole.to_string().as_bytes()));
+            versions
+        };
+        let saved = with_part(1, "price");
+        assert_eq!(saved.subjects_with_other_meanings(&with_part(2, "price")), [].into());
+        assert_eq!(saved.subjects_with_other_meanings(&with_part(2, "age")), ["whole"].into());
+    }
+}
