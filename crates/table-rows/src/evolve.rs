@@ -2,7 +2,7 @@
 //!
 //! Columns are only added, renamed or widened. So every file that was written stays valid, and no field ID is used twice.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 
 use chronik_iceberg::{Field as Column, Type as ColumnType};
 use chronik_schema::{Field, RecordError, Struct, Type};
@@ -31,8 +31,8 @@ pub(crate) struct Source<'a> {
 
 /// Returns the new mapping and the plan. An error makes the records of the schema bad rows.
 pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping, Step), RecordError> {
-    let Mapping { mut fields, last_column_id, origins, schemas, inherited } = mapping.clone();
-    let mut evolver = Evolver { source, last_column_id, origins, inherited: &mapping.inherited, parent: String::new() };
+    let Mapping { mut fields, last_column_id, origins, schemas, inherited, inherited_renames } = mapping.clone();
+    let mut evolver = Evolver { source, last_column_id, origins, before: mapping, parent: String::new() };
     let mut step = through_optional(source.tree, |tree| {
         if source.unwraps_debezium { evolver.envelope(&mut fields, tree) } else { evolver.row(&mut fields, tree) }
     })?;
@@ -41,6 +41,7 @@ pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping,
     let mut evolved = Mapping {
         schemas,
         inherited,
+        inherited_renames,
         fields: [own, &added, fixed].concat(),
         last_column_id: evolver.last_column_id,
         origins: evolver.origins,
@@ -67,7 +68,7 @@ struct Evolver<'a> {
     source: &'a Source<'a>,
     last_column_id: i32,
     origins: Origins,
-    inherited: &'a BTreeMap<String, String>,
+    before: &'a Mapping,
     /// The [`inherited::key`] of the struct whose members are being filled.
     parent: String,
 }
@@ -157,6 +158,10 @@ impl Evolver<'_> {
             absences.into_iter().for_each(|id| origin.note_absence(message, id));
             let column = &mut columns[index];
             let key = inherited::key(&self.parent, column, &origin);
+            let is_renamed = needs_name && evidence.is_some();
+            let missed_rename =
+                self.before.inherited_renames.get(&key).copied().filter(|until| scope.schema_id < *until);
+            origin.reused_from = origin.reused_from.or(missed_rename).filter(|_| !is_renamed);
             self.origins.insert(column.id, origin);
             filled.insert(column.id);
             if needs_name || column.id > last_used {
@@ -181,7 +186,7 @@ impl Evolver<'_> {
         for id in unnamed {
             let index = columns.iter().position(|column| column.id == id).expect("a filled column stays");
             let former =
-                self.inherited.get(&inherited::key(&self.parent, &columns[index], &self.origins[&id])).cloned();
+                self.before.inherited.get(&inherited::key(&self.parent, &columns[index], &self.origins[&id])).cloned();
             let wanted =
                 former.unwrap_or_else(|| wanted_name(&columns[index], is_branch, columns.iter(), &self.origins));
             columns[index].name = names.take(&wanted);

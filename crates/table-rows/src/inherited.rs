@@ -1,5 +1,5 @@
 //! Gives the columns of a rebuilt table the names that they had. Where several fields want one name, the order of their records
-//! would choose again, and a query could get another column.
+//! would choose again, and a query could get another column. It also passes on the renames, which the registry may no longer show.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,11 @@ impl Mapping {
         let (mut names, mut inherited) = (BTreeMap::new(), self.inherited.clone());
         collect_disputed(&self.fields, &[String::new()], &self.origins, &mut names);
         inherited.extend(names.into_iter().filter_map(|(key, name)| Some((key, name?))));
-        Mapping { inherited, ..Mapping::default() }
+        // The rebuild of a table that has reported a missed rename is no further news.
+        let mut inherited_renames =
+            if self.may_mix_fields() { BTreeMap::new() } else { self.inherited_renames.clone() };
+        collect_renames(&self.fields, "", &self.origins, &mut inherited_renames);
+        Mapping { inherited, inherited_renames, ..Mapping::default() }
     }
 }
 
@@ -50,6 +54,21 @@ fn collect_disputed(
                 names.entry(key).and_modify(|name| *name = None).or_insert_with(|| Some(column.name.clone()));
             }
         }
+    }
+}
+
+/// Leaves out the names that another type of event has: its older records fill that column rightly.
+fn collect_renames(columns: &[Column], parent: &str, origins: &Origins, renames: &mut BTreeMap<String, i32>) {
+    let own = || columns.iter().filter_map(|column| Some((column, origins.get(&column.id)?)));
+    let mut holders = BTreeMap::<&String, Vec<&Origin>>::new();
+    own().for_each(|(_, origin)| holders.entry(&origin.name).or_default().push(origin));
+    for (column, origin) in own() {
+        collect_renames(members(&column.kind), &key(parent, column, origin), origins, renames);
+        let is_of_same_event =
+            |other: &&Origin| other.records == origin.records && other.numbers.keys().eq(origin.numbers.keys());
+        let given_up =
+            origin.former.iter().filter(|(name, _)| holders.get(name).into_iter().flatten().all(is_of_same_event));
+        renames.extend(given_up.map(|(name, until)| (key_of(parent, name, column, origin), *until)));
     }
 }
 

@@ -43,6 +43,8 @@ pub struct Mapping {
     pub(crate) schemas: BTreeMap<i32, u32>,
     /// Names of columns in the table that this one has replaced.
     pub(crate) inherited: BTreeMap<String, String>,
+    /// The former names in that table, by the same keys, each with its entry of [`Origin::former`].
+    pub(crate) inherited_renames: BTreeMap<String, i32>,
 }
 
 /// By field ID. A column that another program has added has no origin, and gets nulls.
@@ -81,8 +83,8 @@ pub(crate) struct Origin {
     /// A schema has given a field of this Protobuf message another number, so the numbers identify no field.
     #[serde(rename = "renumbered", skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_renumbered: bool,
-    /// The schemas from this ID on have another number for the name than those before. Either the field was renumbered, as the table
-    /// assumes, or it was renamed and another has taken its name.
+    /// The schemas from this ID on may mean another field by the name than those before: they give it another Protobuf number, or
+    /// the replaced table had a rename there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reused_from: Option<i32>,
     /// Set until the table has first caught up with the column. An earlier record may still change its name and place.
@@ -110,6 +112,8 @@ struct Property<T> {
     schemas: BTreeMap<i32, u32>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     inherited: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    inherited_renames: BTreeMap<String, i32>,
 }
 
 impl Origin {
@@ -159,8 +163,8 @@ impl Default for Mapping {
             Field::optional(RAW_FIELD_ID, "_raw", Type::Binary),
             Field::optional(ERROR_FIELD_ID, "_error", Type::String),
         ];
-        let (origins, schemas, inherited) = Default::default();
-        Self { fields, last_column_id: LAST_FIXED_FIELD_ID, origins, schemas, inherited }
+        let (origins, schemas, inherited, inherited_renames) = Default::default();
+        Self { fields, last_column_id: LAST_FIXED_FIELD_ID, origins, schemas, inherited, inherited_renames }
     }
 }
 
@@ -191,6 +195,7 @@ impl Mapping {
             origins,
             schemas: stored.schemas,
             inherited: stored.inherited,
+            inherited_renames: stored.inherited_renames,
         })
     }
 
@@ -236,7 +241,7 @@ impl Mapping {
         }
     }
 
-    /// Returns whether a column may have the values of two Protobuf fields: it has records from before and after its name
+    /// Returns whether a column may have the values of two fields: the table has records from before and after its name
     /// may have been reused.
     pub fn may_mix_fields(&self) -> bool {
         let mut changes = self.origins.values().filter_map(|origin| origin.reused_from);
@@ -260,8 +265,15 @@ impl Mapping {
     /// Returns the value of [`MAPPING_PROPERTY`]. It has to be committed together with the fields.
     pub fn property(&self) -> String {
         let (schemas, inherited) = (self.schemas.clone(), self.inherited.clone());
-        serde_json::to_string(&Property { version: VERSION, fields: &self.origins, schemas, inherited })
-            .expect("the keys are numbers and strings")
+        let inherited_renames = self.inherited_renames.clone();
+        serde_json::to_string(&Property {
+            version: VERSION,
+            fields: &self.origins,
+            schemas,
+            inherited,
+            inherited_renames,
+        })
+        .expect("the keys are numbers and strings")
     }
 }
 

@@ -201,8 +201,9 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
     let old = "version 0.13 has written rows of this table. They may have Debezium's placeholder for a value, a key that was \
                deleted in an added partition, a Protobuf value in another column, or a rounded JSON number. `table rebuild` \
                replaces them by the records that the topic still has";
-    let mixed = "a Protobuf name has had two numbers, and the table takes that for one field. If the first field was renamed and a \
-                 new one took its name, the column of that name has the values of both: tell them apart by `_schema_id`";
+    let mixed = "older rows may have the values of a renamed field under its old name, which a new field may have now: a Protobuf \
+                 name has had two numbers, or the rebuild has not found a rename that the replaced table had, as in a deleted \
+                 version. Tell such rows apart by `_schema_id`";
     let stale = format!(
         "keys are in several partitions, or the writer has restarted before it had caught up, so rows may be doubled or stale ({stale_rows}). {fix}"
     );

@@ -22,7 +22,7 @@ pub struct Flaws {
     pub guessed_rows: u64,
     /// Version 0.13 has written rows of a kind in which it made mistakes.
     pub has_old_rows: bool,
-    /// A column may have the values of two Protobuf fields that have had its name.
+    /// A column may have the values of a field that has given up its name.
     pub may_mix_fields: bool,
 }
 
@@ -47,7 +47,7 @@ impl OpenFlaws {
             (stale_rows > 0).then(|| format!("doubled or stale rows (up to {stale_rows})")),
             (guessed_rows > 0).then(|| format!("rows whose order is a guess (up to {guessed_rows})")),
             has_old_rows.then(|| "rows that version 0.13 may have written wrongly".into()),
-            may_mix_fields.then(|| "a column that may mix two Protobuf fields".into()),
+            may_mix_fields.then(|| "a column that may mix two fields".into()),
         ];
         let parts = Vec::from_iter(parts.into_iter().flatten());
         (!parts.is_empty()).then(|| format!("has {}", parts.join(", and ")))

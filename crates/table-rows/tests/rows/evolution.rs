@@ -565,3 +565,29 @@ fn a_protobuf_name_that_may_have_passed_to_another_field_is_noted() {
     let shifted = "int64 shop = 1; int64 id = 2; int64 price = 3;";
     assert!(!may_mix("Order", [first, shifted], &[1, 2]), "all numbers have shifted");
 }
+
+#[test]
+fn a_rebuild_notes_a_rename_that_it_does_not_find_again() {
+    let schemas = ["price: 'int'", "cents: 'int','aliases':['price']", "cents: 'int'; price: 'int'"].map(avro);
+    let sent = [json!({"price": 100}), json!({"cents": 200}), json!({"cents": 300, "price": 3})];
+    let mut old = Table::of(Format::Avro, &schemas);
+    (1..).zip(&sent).for_each(|(id, value)| _ = old.send(id, value.clone()));
+    old.commit();
+    for (lists_versions, order, may_mix) in [
+        (false, [1, 3], true),
+        (false, [3, 1], true),
+        (true, [1, 3], false),
+        (true, [3, 1], false),
+        (false, [1, 2], false),
+        (false, [3, 3], false),
+    ] {
+        let mut table = Table::of(Format::Avro, &schemas);
+        (table.registry.is_one_subject, table.writer) =
+            (lists_versions, RowWriter::new(old.writer.mapping().successor(), APPEND));
+        for id in order {
+            table.send(id, sent[id as usize - 1].clone());
+            table.commit();
+        }
+        assert_eq!(table.writer.mapping().may_mix_fields(), may_mix, "{lists_versions}, {order:?}");
+    }
+}
