@@ -106,6 +106,8 @@ fn repair_clears_a_suspected_segment_that_is_intact() {
         fixture.storage.note_damaged(partition.id, 0);
         assert_eq!(fixture.storage.damaged_segments().len(), 1);
         let handles = RepairHandles {
+            stores: Arc::clone(&fixture.stores),
+            store: chronik_runtime::stores::FIRST_STORE,
             config: Arc::clone(&fixture.config),
             storage: Arc::clone(&fixture.storage),
             shutdown: Arc::clone(&fixture.shutdown),

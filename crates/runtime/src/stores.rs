@@ -1,6 +1,6 @@
 //! The stores of a node: one for each of its directories, with a write-ahead log and threads of its own (ADR 0075).
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -132,16 +132,22 @@ impl Stores {
         }
     }
 
-    /// Writes to the disks of a store, and returns whether they work. A full disk does. It blocks for as long as they hang.
-    pub fn answers_write(&self, index: StoreIndex) -> bool {
+    /// Writes to the disks of a store. It blocks for as long as they hang.
+    ///
+    /// # Errors
+    /// The write has failed at the named path. A full disk has answered, which is no error.
+    pub fn probe(&self, index: StoreIndex) -> std::io::Result<()> {
         let store = self.at(index);
-        let probe = |file: PathBuf| probe_disk(store.storage.disk(), &file);
-        let written = match index {
-            FIRST_STORE => probe(store.path.join(DATA_PROBE))
-                .and_then(|()| store.storage.wal_directory().map_or(Ok(()), |root| probe(root.join(WAL_PROBE)))),
-            _ => self.directories.open[usize::from(index)].stamp(),
+        let judge = |path: &Path, written: std::io::Result<()>| match written {
+            Err(error) if !is_full(&error) => Err(std::io::Error::other(format!("{}: {error}", path.display()))),
+            _ => Ok(()),
         };
-        written.err().is_none_or(|error| is_full(&error)) && !store.is_offline()
+        if index != FIRST_STORE {
+            return judge(&store.path, self.directories.open[usize::from(index)].stamp());
+        }
+        let of_wal = store.storage.wal_directory().map(|root| root.join(WAL_PROBE));
+        let mut files = [store.path.join(DATA_PROBE)].into_iter().chain(of_wal);
+        files.try_for_each(|file| judge(&file, probe_disk(store.storage.disk(), &file)))
     }
 
     /// Describes all directories, the offline ones too. It calls no disks but those of `data_dir` and `wal_dir`.

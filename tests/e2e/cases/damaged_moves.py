@@ -56,6 +56,20 @@ def a_lower_replication_factor_waits_for_the_repair_of_unread_damage(cx):
 
 
 @case(nodes=3, only_chronik=True, timeout_s=240)
+def damage_that_no_replica_can_mend_holds_a_lower_replication_factor(cx):
+    """The other replica may have intact records behind it."""
+    cluster, topic = cx.cluster, written_topic(cx, [1, 3])
+    commands.run(cx, "compact", "-d", cluster[1].data_dir, bootstrap=False)
+    for node in cluster[1], cluster[3]:
+        damage(node)
+    eventually(lambda: "no other replica has them" in cluster[3].log(), "node 3 has asked for the records", timeout_s=100)
+    cluster.wait_in_sync(topic)
+    move = ["cluster", "move", "-t", topic, "-p", 0, "--to", 3, "--yes", "--timeout", "3s"]
+    eventually(lambda: commands.run(cx, *move, code=None).code == STILL_RUNNING, "the move waits", timeout_s=60)
+    assert "mend the damaged records" in wait_for_problem(cx, "SHRINKING_PARTITIONS")["fix"]
+
+
+@case(nodes=3, only_chronik=True, timeout_s=240)
 def the_only_intact_copy_is_neither_dropped_nor_given_up(cx):
     cluster, topic = cx.cluster, written_topic(cx, [1, 3])
     cluster[1].stop()

@@ -34,8 +34,6 @@ use sessions::Sessions;
 
 /// How long a response waits until every unfenced broker has applied its change.
 const SEEN_WITHIN: Duration = Duration::from_millis(1000);
-/// A decision that needs the reports of all nodes waits so long for one that is silent and not fenced yet.
-const REPORTS_WITHIN: Duration = Duration::from_secs(10);
 
 /// This node's view of its cluster: the members, the metadata leader, the brokers' sessions, and the control thread's queue.
 pub struct Cluster {
@@ -315,22 +313,12 @@ impl Cluster {
         told
     }
 
-    /// Returns the damaged replicas once every active node has reported to this metadata leader, or else the first that has not.
-    pub(crate) async fn reported_damage(&self) -> Result<DamagedReplicas, BrokerId> {
-        let began = Instant::now();
-        loop {
-            let (silent, damaged) = {
-                let (image, sessions) = (self.known(), self.sessions.lock());
-                let conditions = &sessions.survey.conditions;
-                let silent = conditions.unreported(&image).find(|id| sessions.disk_silent_since(*id, began).is_none());
-                (silent, conditions.damaged().clone())
-            };
-            match silent.filter(|_| self.leads()) {
-                None => return Ok(damaged),
-                Some(id) if began.elapsed() >= REPORTS_WITHIN => return Err(id),
-                Some(_) => tokio::time::sleep(REPORTS_WITHIN / 500).await,
-            }
-        }
+    /// Returns the damaged replicas if every active node has reported to this metadata leader, or else the first that has not.
+    pub(crate) fn reported_damage(&self) -> Result<DamagedReplicas, BrokerId> {
+        let (image, sessions, now) = (self.known(), self.sessions.lock(), Instant::now());
+        let conditions = &sessions.survey.conditions;
+        let silent = conditions.unreported(&image).find(|id| sessions.disk_silent_since(*id, now).is_none());
+        silent.map_or_else(|| Ok(conditions.damaged().clone()), Err)
     }
 
     /// Returns once every unfenced broker has applied `index`, or after a second.

@@ -1,6 +1,7 @@
 //! The metadata leader replaces the leaders of partitions that cannot commit, and gives way itself to a voter with
 //! better links or free space. The rules are in `chronik_state::metadata::{fitness, connectivity}`.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use chronik_runtime::clock::steady_ms;
@@ -35,19 +36,14 @@ pub(super) fn note_reports(control: &Control, heartbeat: &HeartbeatRequest) {
         return;
     }
     let id = heartbeat.node_id;
-    // An earlier version verifies nothing, so its moves end as they did there.
-    let unverified = || control.cluster.known().awaited_verifications().filter(|report| report.broker == id).collect();
-    let verified = heartbeat.verified.as_ref().map_or_else(unverified, |verified| verified.reports(id));
-    control.members.verified.borrow_mut().insert(id, verified);
+    let damaged = BTreeSet::from_iter(heartbeat.damaged.iter().filter_map(DamagedReplica::log));
+    control.members.verifications.note(&control.cluster.known(), id, heartbeat.verified.as_ref(), &damaged);
     let mut sessions = control.cluster.sessions.lock();
     sessions.survey.conditions.note(heartbeat.node_id, hearing, heartbeat.shortage.is_some());
     let full_replicas = heartbeat.full_replicas.iter().filter_map(StoredReplica::log).collect();
     sessions.survey.conditions.note_full_replicas(heartbeat.node_id, full_replicas);
     sessions.survey.conditions.note_reserve(heartbeat.node_id, heartbeat.has_follower_space);
-    sessions
-        .survey
-        .conditions
-        .note_damaged(heartbeat.node_id, heartbeat.damaged.iter().filter_map(DamagedReplica::log));
+    sessions.survey.conditions.note_damaged(id, damaged.into_iter());
     sessions.connectivity.note(heartbeat.node_id, heartbeat.connected.clone().map(|peers| peers.node_ids));
     sessions.connectivity.note_space(heartbeat.node_id, heartbeat.has_metadata_space);
 }

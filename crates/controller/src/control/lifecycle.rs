@@ -222,7 +222,8 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         return None;
     }
     control.leaves.set(control.leaves.get() || shuts_down);
-    let stores = control.reactor.stores();
+    let (stores, verified) = (control.reactor.stores(), control.replicas.verified());
+    let changes = control.replicas.changes().into_iter().chain(verified.iter().map(|report| report.as_change()));
     let request = HeartbeatRequest {
         version: VERSION,
         node_id: control.node_config.node_id,
@@ -238,9 +239,9 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         hearing: Some(hearing(control)),
         connected: Some(super::give_way::connected_peers(control)),
         damaged: damaged_replicas(stores),
-        replica_changes: control.replicas.changes().into_iter().map(StoredReplica::of_change).collect(),
+        replica_changes: changes.map(StoredReplica::of_change).collect(),
         full_replicas: full_replicas(stores),
-        verified: Some(VerifiedReplicas::of(&control.replicas.verified())),
+        verified: Some(VerifiedReplicas::of(&verified)),
         room: Some(stores.room() as u32),
         has_metadata_space: Some(!stores.first().storage.is_scarce()),
         has_follower_space: stores.online().all(|store| !store.storage.is_scarce()),

@@ -238,9 +238,23 @@ impl Metadata {
     /// # Errors
     /// One of them has neither reported nor been fenced in time.
     pub async fn all_damaged_replicas(&self) -> Result<DamagedReplicas, SubmitError> {
+        /// For a node that is silent, and not fenced yet.
+        const PATIENCE: Duration = Duration::from_secs(10);
+        const LOOK_EVERY: Duration = Duration::from_millis(20);
         let Some(cluster) = &self.cluster else { return Ok(DamagedReplicas::new()) };
-        let unreported = |id| SubmitError::Busy(format!("node {id} has not reported whether its records are intact"));
-        cluster.reported_damage().await.map_err(unreported)
+        let began = Instant::now();
+        loop {
+            match cluster.reported_damage() {
+                Ok(damaged) => return Ok(damaged),
+                Err(_) if !cluster.leads() => return Err(SubmitError::NotController),
+                Err(id) if began.elapsed() >= PATIENCE => {
+                    return Err(SubmitError::Busy(format!(
+                        "node {id} has not reported whether its records are intact"
+                    )));
+                }
+                Err(_) => tokio::time::sleep(LOOK_EVERY).await,
+            }
+        }
     }
 
     /// Sends the next heartbeat early, if the node is a member of a cluster.

@@ -17,7 +17,11 @@ use crate::partition::verifications::Ticket;
 
 /// The verifications under way.
 #[derive(Default)]
-pub(super) struct Verifier(BTreeMap<LogId, Reading>);
+pub(super) struct Verifier {
+    readings: BTreeMap<LogId, Reading>,
+    /// The last write to the disk has failed, and the log says so.
+    has_warned: bool,
+}
 
 struct Reading {
     ticket: Ticket,
@@ -30,7 +34,7 @@ struct Reading {
 
 impl Verifier {
     pub(super) fn is_idle(&self) -> bool {
-        self.0.is_empty()
+        self.readings.is_empty()
     }
 
     /// Reads for a short while, and renews the reports. Returns whether there is more to read at once.
@@ -38,43 +42,55 @@ impl Verifier {
         self.take_wanted(handles);
         let (image, began, mut continues) = (handles.metadata.image(), Instant::now(), false);
         let mut reports = Vec::new();
-        for (id, reading) in &mut self.0 {
+        for (id, reading) in &mut self.readings {
             let held = image.partition(id.topic, id.partition).zip(handles.storage.log(*id));
             let report = held.and_then(|(partition, log)| {
                 let is_intact = !image.move_deletes_log(partition) || {
                     let is_read = reading.read(handles, &log, began);
                     continues |= is_read == Some(false);
-                    is_read == Some(true) && !log.is_damaged() && log.is_durable_at(reading.last_lsn)
+                    // Also damage that no replica could mend: the others may have the intact batches behind it.
+                    is_read == Some(true) && !log.has_damage() && log.is_durable_at(reading.last_lsn)
                 };
                 let (broker, partition_epoch) = (handles.config.node_id, partition.partition_epoch);
                 (is_intact && partition.awaits_verification()).then_some(Verified { log: *id, broker, partition_epoch })
             });
             reports.push((*id, reading.ticket, report));
         }
-        publish(handles, &reports);
+        self.publish(handles, &reports);
         continues
     }
 
     fn take_wanted(&mut self, handles: &RepairHandles) {
         let mut wanted = handles.partitions.verifications.wanted();
         wanted.retain(|id, _| handles.partitions.partition(*id).is_some_and(|held| held.store == handles.store));
-        self.0.retain(|id, reading| wanted.get(id) == Some(&reading.ticket));
+        self.readings.retain(|id, reading| wanted.get(id) == Some(&reading.ticket));
         for (id, ticket) in wanted {
             if let Some(log) = handles.storage.log(id) {
                 let begin = || Reading { ticket, last_lsn: log.last_lsn(), places: None, has_warned: false };
-                self.0.entry(id).or_insert_with(begin);
+                self.readings.entry(id).or_insert_with(begin);
             }
         }
     }
-}
 
-/// The page cache answers reads also after the disk has failed, so a write precedes the reports. None holds while that write hangs.
-fn publish(handles: &RepairHandles, reports: &[(LogId, Ticket, Option<Verified>)]) {
-    let verifications = &handles.partitions.verifications;
-    reports.iter().for_each(|(id, ticket, _)| verifications.report(*id, *ticket, None));
-    if reports.iter().any(|(_, _, report)| report.is_some()) && handles.stores.answers_write(handles.store) {
-        reports.iter().for_each(|(id, ticket, report)| verifications.report(*id, *ticket, *report));
-        handles.metadata.hurry_heartbeat();
+    /// The page cache answers reads also after the disk has failed, so a write precedes the reports. None holds while that write hangs.
+    fn publish(&mut self, handles: &RepairHandles, reports: &[(LogId, Ticket, Option<Verified>)]) {
+        let verifications = &handles.partitions.verifications;
+        reports.iter().for_each(|(id, ticket, _)| verifications.report(*id, *ticket, None));
+        if reports.iter().all(|(_, _, report)| report.is_none()) {
+            return;
+        }
+        let written = handles.stores.probe(handles.store);
+        match &written {
+            Ok(()) => {
+                reports.iter().for_each(|(id, ticket, report)| verifications.report(*id, *ticket, *report));
+                handles.metadata.hurry_heartbeat();
+            }
+            Err(error) if !self.has_warned => {
+                warn!("moves to fewer replicas wait, because a test write has failed: {error}")
+            }
+            Err(_) => {}
+        }
+        self.has_warned = written.is_err();
     }
 }
 

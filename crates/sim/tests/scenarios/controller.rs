@@ -271,6 +271,8 @@ fn a_move_that_adds_no_replica_waits_until_one_that_stays_has_read_its_log() {
     let report = controller.image().awaited_verifications().next().unwrap();
     let late = Verified { partition_epoch: report.partition_epoch - 1, ..report };
     assert_eq!(controller.end_verified_moves([late, Verified { broker: 1, ..report }]).records, []);
+    let edited = |controller: &Controller| controller.change_replicas(2, 2, &[report.as_change()]).records.len();
+    told(Rule::ShrinksAreVerified, || edited(&controller), 0, 1);
     let records = controller.end_verified_moves([report, report]).records;
     assert_eq!(records.len(), 1);
     controller.apply(&records[0]);

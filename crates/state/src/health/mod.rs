@@ -16,6 +16,7 @@ mod network;
 mod problems;
 mod restores;
 mod schemas;
+mod shrinks;
 mod sites;
 mod tables;
 #[cfg(test)]
@@ -275,6 +276,7 @@ pub struct Examination {
     reached_limits: BTreeMap<Limit, BTreeSet<BrokerId>>,
     held_dead_letters: BTreeSet<String>,
     deleted_jobs: BTreeSet<String>,
+    shrinks: shrinks::Shrinks,
     schema_failures: BTreeMap<BrokerId, String>,
     /// By the name of the table.
     table_troubles: BTreeMap<String, String>,
@@ -432,6 +434,7 @@ impl Examination {
             reached_limits: BTreeMap::new(),
             held_dead_letters: BTreeSet::new(),
             deleted_jobs: BTreeSet::new(),
+            shrinks: Default::default(),
             schema_failures: BTreeMap::new(),
             table_troubles: BTreeMap::new(),
             sites: sites::Sites::default(),
@@ -472,6 +475,7 @@ impl Examination {
         self.counts.partitions += 1;
         self.count_shares(partition);
         self.few_copies.examine(partition);
+        self.shrinks.examine(partition);
         self.examine_sites(partition);
         if !partition.adding.is_empty() {
             self.counts.moving += 1;

@@ -135,6 +135,7 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(super::unexamined::problem(examination));
     problems.extend(not_preferred(examination));
     problems.extend(moving(examination));
+    problems.extend(super::shrinks::problem(examination));
     problems.extend(members::peers_note(examination));
     problems.extend(super::tier::shared(examination));
     problems.extend(super::tier::problem(examination));

@@ -282,6 +282,18 @@ fn a_move_to_a_node_with_a_full_directory_names_it() {
 }
 
 #[test]
+fn a_move_to_fewer_replicas_says_what_it_waits_for() {
+    for (damaged, advice) in [(&[1][..], "the other replicas are removed when"), (&[1, 2], "mend the damaged records of orders-0")] {
+        let mut examination = Examination::new(Some(1), nodes(&[Up, Up, Up]));
+        examination.partition(&PartitionFacts { removing: &[3], ..partition(0, Some(1), &[1, 2, 3]) });
+        damaged.iter().for_each(|id| examination.damaged("orders", 0, *id));
+        let health = examination.finish();
+        let note = health.problems.iter().find(|problem| problem.code == "SHRINKING_PARTITIONS").unwrap();
+        assert!(note.fix.starts_with(advice), "{note:?}");
+    }
+}
+
+#[test]
 fn a_move_without_an_intact_leader_needs_action() {
     for (leader, damaged, advice) in [(None, 2, "give orders-0 a leader"), (Some(1), 1, "mend the damaged"), (Some(1), 2, "no action")] {
         let mut examination = Examination::new(Some(1), nodes(&[Up, Up, Up]));

@@ -8,6 +8,7 @@ use alloc::collections::BTreeMap;
 
 use crate::ids::{BrokerId, LogId};
 use crate::metadata::elect::Edit;
+use crate::metadata::offline::{ReplicaChange, ReplicaEvent};
 use crate::metadata::{Controller, Decision, Image, Partition};
 
 /// A node has read all records of its replica, and its disk has answered a write since.
@@ -17,6 +18,14 @@ pub struct Verified {
     pub broker: BrokerId,
     /// The report holds only for this version of the partition, so a late one ends no later move.
     pub partition_epoch: i32,
+}
+
+impl Verified {
+    /// Returns a request that changes nothing, for a metadata leader of an earlier version. That one knows no reports, and ends the
+    /// move with any edit of the partition.
+    pub fn as_change(self) -> ReplicaChange {
+        ReplicaChange { log: self.log, partition_epoch: self.partition_epoch, event: ReplicaEvent::Return }
+    }
 }
 
 impl Partition {

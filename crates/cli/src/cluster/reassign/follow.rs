@@ -84,21 +84,26 @@ pub(super) async fn follow(
                 .collect(),
             ..MemberReport::default()
         };
-        let copied = (ended.len(), sizes.copied_bytes(&moves));
-        if last_copied.replace(copied) != Some(copied) || report.bytes_left == 0 || !report.obstacles.is_empty() {
-            copied_at = Instant::now();
-        } else if copied_at.elapsed() >= STANDSTILL {
-            let names = partitions::named(moves.keys());
-            report.obstacles.push(format!(
-                "the new replicas of {names} do not grow: check any throttle, and chronik-server cluster status"
-            ));
-        }
         let is_verifying = |(id, moving): (&PartitionId, &requests::Move)| {
             let is_kept =
                 |node: &i32| !moving.adding.contains(node) && now.get(id).is_some_and(|it| it.isr.contains(node));
             moving.target().iter().all(is_kept)
         };
         let are_verifying = !moves.is_empty() && moves.iter().all(is_verifying);
+        let copied = (ended.len(), sizes.copied_bytes(&moves));
+        let has_no_work = report.bytes_left == 0 && !are_verifying;
+        if last_copied.replace(copied) != Some(copied) || has_no_work || !report.obstacles.is_empty() {
+            copied_at = Instant::now();
+        } else if are_verifying && copied_at.elapsed() >= STANDSTILL {
+            report
+                .obstacles
+                .push("a large log takes time, and damage needs its repair: see chronik-server cluster status".into());
+        } else if copied_at.elapsed() >= STANDSTILL {
+            let names = partitions::named(moves.keys());
+            report.obstacles.push(format!(
+                "the new replicas of {names} do not grow: check any throttle, and chronik-server cluster status"
+            ));
+        }
         progress.show(if are_verifying { "verifying the replicas that stay" } else { "moving" }, &report);
         Ok(false)
     };

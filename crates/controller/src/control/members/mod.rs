@@ -10,6 +10,7 @@ pub mod report;
 pub(super) mod scaling;
 pub(super) mod sizes;
 mod superseded;
+mod verifications;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -18,7 +19,6 @@ use std::time::Instant;
 use chronik_runtime::config::ClusterConfig;
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::members::{Reconciler, Refusal, Timeouts};
-use chronik_state::metadata::verify::Verified;
 
 /// An observer takes the vote of a node that has been fenced for so many session timeouts. A restart is shorter.
 const VOTER_GONE_SESSIONS: u64 = 10;
@@ -32,8 +32,7 @@ pub(super) struct Members {
     cancelled_at: Cell<Option<Instant>>,
     /// Tells that operator also if another rebalance has begun since.
     cancellations: Cell<u64>,
-    /// The last reports of each node that have not been acted on.
-    pub(super) verified: RefCell<BTreeMap<BrokerId, Vec<Verified>>>,
+    pub(super) verifications: verifications::Verifications,
     /// Locked while a command is served, so that many clients cannot make the node plan many times at once.
     serving: tokio::sync::Mutex<()>,
 }
@@ -50,7 +49,7 @@ impl Members {
             refused: RefCell::default(),
             cancelled_at: Cell::default(),
             cancellations: Cell::default(),
-            verified: RefCell::default(),
+            verifications: Default::default(),
             serving: Default::default(),
         }
     }

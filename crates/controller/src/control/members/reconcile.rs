@@ -35,7 +35,7 @@ pub(in crate::control) async fn run(control: Rc<Control>) {
             if control.cluster.leads() { step(&control, image).await } else { Err(SubmitError::NotController) };
         if let Err(error) = stepped {
             control.members.reconciler.borrow_mut().forget_plan();
-            control.members.verified.take();
+            control.members.verifications.forget();
             match error {
                 SubmitError::TimedOut => warn!("Failed to rebalance partitions: {error}; trying again"),
                 SubmitError::NotController => {}
@@ -47,7 +47,7 @@ pub(in crate::control) async fn run(control: Rc<Control>) {
 }
 
 async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
-    let verified = Vec::from_iter(control.members.verified.take().into_values().flatten());
+    let verified = control.members.verifications.take();
     if !verified.is_empty() {
         let end = |controller: &Controller| controller.end_verified_moves(verified.iter().copied());
         control.metadata.submit_planned(&control.reactor, end).await?;
@@ -69,7 +69,9 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
         return Ok(());
     }
     let avoided = control.cluster.sessions.lock().survey.conditions.avoided(&image);
-    reconciler.borrow_mut().note_damaged(control.metadata.damaged_replicas());
+    // A step may remove the replica that a damaged one needs.
+    let Ok(damaged) = control.cluster.reported_damage() else { return Ok(()) };
+    reconciler.borrow_mut().note_damaged(damaged);
     let decide = |controller: &Controller, voters: Option<&[u64]>| {
         // On a copy: a step that has to wait for leaders is decided again.
         let mut next = reconciler.borrow().clone();

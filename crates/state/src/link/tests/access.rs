@@ -37,7 +37,10 @@ fn set_mirror(site: &mut Controller, name: &str, (from, topic): (&str, &str), ph
     };
     let mut records = site.create_topics(&CreateTopics { topics: vec![creatable], validate_only: false }).records;
     records.push(config_record(name, MIRROR_CONFIG, (!phase.is_open()).then_some(from)));
-    records.push(Record::Link(LinkRecord::Mirror { topic: id, mirror: Some(Mirror { source, phase, since_ms: 1 }) }));
+    records.push(Record::Link(LinkRecord::Mirror {
+        topic: id,
+        mirror: Some(Mirror { source, phase, since_ms: 1, was_compacted: false }),
+    }));
     apply(site, &records);
 }
 

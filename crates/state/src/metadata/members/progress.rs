@@ -34,6 +34,7 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
         replica_bytes(log, partition.leader).saturating_sub(replica_bytes(log, id))
     };
     let (mut down, mut leaderless, mut unclean, mut diskless) = (BTreeSet::new(), 0, 0, BTreeSet::new());
+    let mut verifying = 0;
     // A planned move replaces the one that is under way, as after a cancelled removal.
     let planned: BTreeSet<LogId> = remaining.iter().flat_map(|plan| &plan.moves).map(|planned| planned.log).collect();
     for (log, partition) in image.partitions().filter(|(log, held)| held.moving.is_none() || !planned.contains(log)) {
@@ -47,6 +48,7 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
         leaderless += usize::from(partition.leader == NO_LEADER);
         let has_arrived = partition.moving.is_some() && partition.target().all(|id| partition.in_sync.contains(&id));
         unclean += usize::from(has_arrived && partition.recovering);
+        verifying += usize::from(partition.awaits_verification());
         diskless.extend(partition.target().filter(|id| partition.offline.contains(id)));
         down.extend(partition.target().filter(|id| partition.moving.is_some() && !image.is_active(*id)));
     }
@@ -85,6 +87,11 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
             "{unclean} moves wait for their old replicas, which may have the records that an unclean election has given up. \
              To end one without them, run `cluster move` for its partition and its new nodes: chronik-server cluster move --list"
         ));
+    }
+    if verifying > 0 {
+        progress
+            .obstacles
+            .push("the replicas that stay are reading their records: see chronik-server cluster status".into());
     }
     if leaderless > 0 {
         progress
