@@ -17,11 +17,14 @@ impl Mapping {
         let (mut names, mut inherited) = (BTreeMap::new(), self.inherited.clone());
         collect_disputed(&self.fields, &[String::new()], &self.origins, &mut names);
         inherited.extend(names.into_iter().filter_map(|(key, name)| Some((key, name?))));
-        // The rebuild of a table that has reported a missed rename is no further news.
-        let mut inherited_renames =
-            if self.may_mix_fields() { BTreeMap::new() } else { self.inherited_renames.clone() };
-        collect_renames(&self.fields, "", &self.origins, &mut inherited_renames);
+        let mut inherited_renames = self.inherited_renames.clone();
+        collect_renames(&self.fields, &[String::new()], &self.origins, &mut inherited_renames);
         Mapping { inherited, inherited_renames, ..Mapping::default() }
+    }
+
+    /// Forgets the renames of the replaced tables, so that none counts as missed.
+    pub fn forget_inherited_renames(&mut self) {
+        self.inherited_renames.clear();
     }
 }
 
@@ -34,8 +37,15 @@ fn key_of(parent: &str, name: &str, column: &Column, origin: &Origin) -> String 
     format!("{parent}/{name} {}{}", family(&column.kind), if origin.is_json { " json" } else { "" })
 }
 
-/// A key that two columns have gets no name. `parents` are the keys of the struct under each name that it, or one around it, has
-/// had: its columns get their names with the first record, perhaps before a rename.
+/// Returns the keys of a struct under each name that it, or one around it, has had: its columns get their names with the first
+/// record, perhaps before a rename. `parents` are those of the struct around it.
+fn paths(parents: &[String], column: &Column, origin: &Origin) -> Vec<String> {
+    let names = [&origin.name].into_iter().chain(origin.former.keys());
+    let keys = names.flat_map(|name| parents.iter().map(move |parent| key_of(parent, name, column, origin)));
+    keys.take(PATHS_MAX).collect()
+}
+
+/// A key that two columns have gets no name.
 fn collect_disputed(
     columns: &[Column],
     parents: &[String],
@@ -46,11 +56,9 @@ fn collect_disputed(
     let renamed = own().filter(|(column, origin)| column.name != origin.name);
     let disputed = BTreeSet::from_iter(renamed.map(|(_, origin)| origin.name.to_lowercase()));
     for (column, origin) in own() {
-        let keys_of = |name: &String| Vec::from_iter(parents.iter().map(|parent| key_of(parent, name, column, origin)));
-        let keys = [&origin.name].into_iter().chain(origin.former.keys()).flat_map(keys_of);
-        collect_disputed(members(&column.kind), &Vec::from_iter(keys.take(PATHS_MAX)), origins, names);
+        collect_disputed(members(&column.kind), &paths(parents, column, origin), origins, names);
         if disputed.contains(&origin.name.to_lowercase()) {
-            for key in keys_of(&origin.name) {
+            for key in parents.iter().map(|parent| key(parent, column, origin)) {
                 names.entry(key).and_modify(|name| *name = None).or_insert_with(|| Some(column.name.clone()));
             }
         }
@@ -58,17 +66,19 @@ fn collect_disputed(
 }
 
 /// Leaves out the names that another type of event has: its older records fill that column rightly.
-fn collect_renames(columns: &[Column], parent: &str, origins: &Origins, renames: &mut BTreeMap<String, i32>) {
+fn collect_renames(columns: &[Column], parents: &[String], origins: &Origins, renames: &mut BTreeMap<String, i32>) {
     let own = || columns.iter().filter_map(|column| Some((column, origins.get(&column.id)?)));
     let mut holders = BTreeMap::<&String, Vec<&Origin>>::new();
     own().for_each(|(_, origin)| holders.entry(&origin.name).or_default().push(origin));
     for (column, origin) in own() {
-        collect_renames(members(&column.kind), &key(parent, column, origin), origins, renames);
+        collect_renames(members(&column.kind), &paths(parents, column, origin), origins, renames);
         let is_of_same_event =
             |other: &&Origin| other.records == origin.records && other.numbers.keys().eq(origin.numbers.keys());
         let given_up =
             origin.former.iter().filter(|(name, _)| holders.get(name).into_iter().flatten().all(is_of_same_event));
-        renames.extend(given_up.map(|(name, until)| (key_of(parent, name, column, origin), *until)));
+        for (name, until) in given_up {
+            renames.extend(parents.iter().map(|parent| (key_of(parent, name, column, origin), *until)));
+        }
     }
 }
 

@@ -55,6 +55,11 @@ impl Replaced {
             let mapping =
                 Mapping::load(&metadata.current_schema().fields, metadata.last_column_id, property.map(String::as_str));
             self.next_mapping = mapping.ok().map(|mapping| mapping.successor());
+            // Version 0.13 took a reused Protobuf number for a rename, and the rebuild is the remedy for that.
+            let flaws = record.head.totals.flaws;
+            if flaws.has_old_rows || (flaws.may_mix_fields && record.acknowledged_sequence > 0) {
+                self.next_mapping.iter_mut().for_each(Mapping::forget_inherited_renames);
+            }
         }
         if catalog.may_be_renamed(&address).await.map_err(waits)? {
             // An earlier attempt may have left a mark.

@@ -56,13 +56,29 @@ def a_lower_replication_factor_waits_for_the_repair_of_unread_damage(cx):
 
 
 @case(nodes=3, only_chronik=True, timeout_s=240)
+def a_cancelled_move_mends_its_origin_from_the_copy_that_it_has_made(cx):
+    cluster = cx.new_cluster(storage={"scrub_rate": "0B"}).start()
+    topic = written_topic(cx, [3])
+    cluster[2].stop()
+    commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", "1,2", "--no-wait")
+    eventually(lambda: len(cluster.partitions(topic)[0].isrs) == 2, "node 1 has its copy", timeout_s=60)
+    for path in (cluster[3].data_dir / "topics").rglob("*.log"):
+        with path.open("r+b") as file:
+            file.write(path.read_bytes().replace(VALUES[1], b"the BROKEN value"))
+    commands.run(cx, "cluster", "move", "-t", topic, "--cancel")
+    eventually(lambda: not commands.document(cx, "cluster", "move", "--list"), "the move has ended", timeout_s=60)
+    cluster[2].start(), cluster[3].stop(), cluster[3].start()
+    equal([record.value for record in records(cx, topic)], VALUES)
+
+
+@case(nodes=3, only_chronik=True, timeout_s=240)
 def damage_that_no_replica_can_mend_holds_a_lower_replication_factor(cx):
     """The other replica may have intact records behind it."""
     cluster, topic = cx.cluster, written_topic(cx, [1, 3])
     commands.run(cx, "compact", "-d", cluster[1].data_dir, bootstrap=False)
     for node in cluster[1], cluster[3]:
         damage(node)
-    eventually(lambda: "no other replica has them" in cluster[3].log(), "node 3 has asked for the records", timeout_s=100)
+    eventually(lambda: "no other replica has them" in cluster[3].log_tail(1000), "node 3 has asked for the records", timeout_s=100)
     cluster.wait_in_sync(topic)
     move = ["cluster", "move", "-t", topic, "-p", 0, "--to", 3, "--yes", "--timeout", "3s"]
     eventually(lambda: commands.run(cx, *move, code=None).code == STILL_RUNNING, "the move waits", timeout_s=60)

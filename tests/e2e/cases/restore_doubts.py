@@ -10,10 +10,12 @@ from harness.compaction import COMPACT, compact
 from harness.configs import config_values
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines, start_with_base, topic_values
+from harness.offsets import committed_offsets
 from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.starts import refuses_to_start
 from harness.store import Directory
+from harness.tables import send
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
 
@@ -208,6 +210,21 @@ def until_names_a_moved_group_and_an_unseen_topic_of_a_pattern(cx):
     backups("create")
     warnings = backups.run("restore", "o*", "--prefix", "old.", "--until", until_ms).error
     assert "`billing`" in warnings and "namesake of topic `offers`" in warnings, warnings
+
+
+@case(**OWN)
+def until_takes_a_group_back_also_in_a_partition_that_it_had_not_read(cx):
+    backups, topic = Backups(cx, Directory(cx)), cx.topic(2)
+    commit(cx, "billing", topic, 0)
+    backups("create")
+    send(cx, topic, [(None, b"old")], partition=1)
+    until_ms = passed_ms()
+    send(cx, topic, [(None, b"new")], partition=1)
+    commit(cx, "billing", topic, 2, partition=1)
+    backups("create")
+    warnings = backups.run("restore", topic, "--prefix", "old.", "--until", until_ms).error
+    assert "moved back" in warnings and "may skip records" not in " ".join(warnings.split()), warnings
+    equal([found.offset for found in committed_offsets(cx.consumer("old.billing"), [TopicPartition(f"old.{topic}", 1)])], [0])
 
 
 def lose_records_in_a_pause(cx):

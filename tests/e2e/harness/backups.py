@@ -87,12 +87,12 @@ def records(cx, topic, partitions=1, offset=OFFSET_BEGINNING, **settings):
     return sorted(found)
 
 
-def commit(cx, group, topic, offset, metadata=""):
+def commit(cx, group, topic, offset, metadata="", partition=0):
     consumer = cx.consumer(group)
 
     def attempt():
         try:
-            return consumer.commit(offsets=[TopicPartition(topic, 0, offset, metadata)], asynchronous=False)
+            return consumer.commit(offsets=[TopicPartition(topic, partition, offset, metadata)], asynchronous=False)
         except KafkaException as error:
             assert error.args[0].code() in COORDINATOR_MOVES, error
             return None

@@ -229,6 +229,7 @@ impl Earlier {
         let shortened: BTreeSet<&String> = shortened.iter().map(|(id, _)| id).collect();
         let topics: BTreeMap<_, _> = contents.topics.iter().map(|topic| (&topic.name, topic)).collect();
         let (mut moved, mut doubtful, mut kept) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let consumed = BTreeSet::from_iter(self.offsets.keys().map(|(group, (id, _))| (group, id)));
         let mut deleted = self.offsets.clone();
         deleted.retain(|(_, (id, _)), saved| topics.get(&saved.topic).is_some_and(|topic| topic.id == *id));
         for group in &mut contents.groups {
@@ -248,7 +249,7 @@ impl Earlier {
                     continue;
                 }
                 // Few applications write to the topic that they read, so that alone sends none back to the start.
-                if before.is_none() && shortened.iter().all(|id| **id == topic.id) {
+                if !consumed.contains(&(&group.name, &topic.id)) && shortened.iter().all(|id| **id == topic.id) {
                     doubtful.insert(group.name.clone());
                     continue;
                 }

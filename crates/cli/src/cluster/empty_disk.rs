@@ -106,11 +106,13 @@ async fn empty(arguments: &EmptyDiskArguments, cluster: &Cluster) -> Result<Exit
         explain_at: Instant::now() + EXPLAIN_AFTER,
         explained: String::new(),
     };
-    let ended = until_done(arguments.connection.brokers.timeout, async || emptying.step().await).await;
+    let (began, timeout) = (Instant::now(), arguments.connection.brokers.timeout);
+    let ended = until_done(timeout, async || emptying.step().await).await;
     match ended {
         Ok(Exit::Done) => {
             print::out(&format!("{} is cordoned and has no replicas\n", emptying.name));
-            let deadline = Instant::now() + SOUND_WITHIN;
+            let deadline = Instant::now()
+                + timeout.map_or(SOUND_WITHIN, |all| all.saturating_sub(began.elapsed()).min(SOUND_WITHIN));
             let exit = until_done(None, async || emptying.is_sound(Instant::now() < deadline).await).await?;
             if exit == Exit::Done {
                 emptying.check_rest().await?;

@@ -8,6 +8,7 @@ use chronik_state::metadata::members::{Applicant, Command};
 use chronik_state::metadata::offline::ReplicaChange;
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, Record};
 use chronik_state::metadata::survey::{LogReport, Waits};
+use chronik_state::metadata::verify::Verified;
 use chronik_state::metadata::{
     BrokerRegistration, CHRONIK_VERSION, ClusterStart, ConfigChange, ConfigOperation, Controller, CreatableTopic, CreateTopics, ElectionType,
     IncrementalAlterConfigs, LastRun, LevelRange, MetadataError, PartitionAssignment, QUORUM_DEFAULT, Reassignment, ResourceChanges, Restart, SupportedFeature,
@@ -46,6 +47,8 @@ pub(super) enum Request {
     DiskHangs { epoch: i64 },
     /// Its requests for replicas whose disk is or was offline.
     ChangeReplicas { epoch: i64, changes: Vec<ReplicaChange> },
+    /// Its replicas for whose verification a move waits.
+    Verified(Vec<Verified>),
     /// Its logs of partitions without a leader.
     Report { epoch: i64, logs: Vec<(LogId, LogReport)>, waits: Waits },
     Alter { epoch: i64, place: Place, proposal: Proposal },
@@ -116,9 +119,7 @@ impl Seat {
                     false => controller.restore_broker(id, epoch).records,
                 };
                 self.heard.insert(id, (epoch, now_ms));
-                // No simulated log has damage that its node does not know.
-                let verified = controller.image().awaited_verifications().filter(|report| report.broker == id);
-                Some((if records.is_empty() { controller.end_verified_moves(verified).records } else { records }, None))
+                Some((records, None))
             }
             (Request::ShutDown { epoch }, Some(id)) => {
                 let decision = controller.shut_down_broker(id, epoch);
@@ -127,6 +128,7 @@ impl Seat {
                 Some((decision.records, None))
             }
             (Request::ChangeReplicas { epoch, changes }, from) => Some((controller.change_replicas(from?, epoch, &changes).records, None)),
+            (Request::Verified(reports), _) => Some((controller.end_verified_moves(reports).records, None)),
             (Request::DiskHangs { epoch }, Some(id)) => {
                 let relieved = controller.relieve_broker(id, epoch);
                 relieved.reply.ok()?;

@@ -278,3 +278,21 @@ fn a_move_that_adds_no_replica_waits_until_one_that_stays_has_read_its_log() {
     controller.apply(&records[0]);
     assert_eq!((&*partition(&controller).replicas, partition(&controller).leader), (&[2][..], 2));
 }
+
+#[test]
+fn a_cancelled_move_keeps_its_complete_copy_until_an_original_replica_is_verified() {
+    let cancelled = |in_sync: &[BrokerId]| {
+        let mut controller = on(&[1]);
+        send(&mut controller, &[2, 3]);
+        ask_for_in_sync(&mut controller, 1, in_sync);
+        let off = Reassignment { topic: "t".into(), partition: 0, replicas: None, may_change_count: true };
+        let records = controller.reassign_partitions(&[off]).records;
+        carry_out(&mut controller, records);
+        let waiting = partition(&controller).replicas.to_vec();
+        let ended = controller.end_verified_moves(controller.image().awaited_verifications());
+        ended.records.iter().for_each(|record| controller.apply(record));
+        (waiting, partition(&controller).replicas.to_vec())
+    };
+    assert_eq!(cancelled(&[1]), (vec![1], vec![1]));
+    told(Rule::ShrinksAreVerified, || cancelled(&[1, 2]), (vec![1, 2], vec![1]), (vec![1], vec![1]));
+}

@@ -477,7 +477,7 @@ impl Examination {
         self.few_copies.examine(partition);
         self.shrinks.examine(partition);
         self.examine_sites(partition);
-        if !partition.adding.is_empty() {
+        if !partition.adding.is_empty() && !partition.shrinks() {
             self.counts.moving += 1;
             self.moving.to.extend(partition.adding);
             self.moving.leaders.insert(format!("{}-{}", partition.topic, partition.partition), partition.leader);

@@ -12,9 +12,16 @@ use crate::ids::BrokerId;
 #[derive(Debug, Default)]
 pub(super) struct Shrinks(BTreeMap<String, BTreeSet<BrokerId>>);
 
+impl PartitionFacts<'_> {
+    /// On the way back from a move, the replicas that it has added are removed too.
+    pub(super) fn shrinks(&self) -> bool {
+        !self.removing.is_empty() && self.adding.iter().all(|id| self.removing.contains(id))
+    }
+}
+
 impl Shrinks {
     pub(super) fn examine(&mut self, partition: &PartitionFacts<'_>) {
-        if partition.adding.is_empty() && !partition.removing.is_empty() {
+        if partition.shrinks() {
             let kept = partition.replicas.iter().copied().filter(|id| !partition.removing.contains(id));
             self.0.insert(format!("{}-{}", partition.topic, partition.partition), kept.collect());
         }

@@ -225,6 +225,12 @@ impl<'a> Edit<'a> {
         if (in_sync.is_empty() || is_led_by_added) && upheld(Rule::CalledOffWithTheRecords) {
             return false;
         }
+        // A complete copy stays until an original replica is verified. With one of those away, that could take for ever.
+        let has_new_copy = self.before.in_sync.len() > in_sync.len();
+        if has_new_copy && in_sync.len() == original.len() {
+            self.reassign(&original);
+            return true;
+        }
         (self.after.replicas, self.after.in_sync, self.after.moving) = (original, in_sync, None);
         self.lead_from_within();
         true

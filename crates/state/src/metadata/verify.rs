@@ -29,10 +29,9 @@ impl Verified {
 }
 
 impl Partition {
-    /// Returns whether the move under way removes one of the original replicas, and adds none.
+    /// Returns whether the move under way removes a replica, and adds none. That includes the way back from a move that has a complete copy.
     pub(super) fn shrinks(&self) -> bool {
-        let is_added = |id: BrokerId| self.adding().contains(&id);
-        self.removing().iter().any(|id| !is_added(*id)) && !self.target().any(is_added)
+        !self.removing().is_empty() && !self.target().any(|id| self.adding().contains(&id))
     }
 
     /// Returns whether this replica has to verify its log.

@@ -147,6 +147,7 @@ fn a_removal_waits_until_the_remaining_replicas_are_repaired() {
         cluster.reconciler.note_damaged(damaged.into_iter().collect());
         for _ in 0..5 {
             cluster.step();
+            cluster.catch_up();
         }
         assert_eq!(cluster.image().partition(log.topic, 0).unwrap().replicas.len(), replicas);
     }

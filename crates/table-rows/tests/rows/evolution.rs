@@ -591,3 +591,24 @@ fn a_rebuild_notes_a_rename_that_it_does_not_find_again() {
         assert_eq!(table.writer.mapping().may_mix_fields(), may_mix, "{lists_versions}, {order:?}");
     }
 }
+
+#[test]
+fn a_missed_rename_counts_in_a_renamed_struct_and_after_a_second_rebuild() {
+    let inner = |fields: &str| format!("{{'type':'record','name':'Inner','fields':[{fields}]}}");
+    let (price, cents) = ("{'name':'price','type':'int'}", "{'name':'cents','type':'int','aliases':['price']}");
+    let schemas = [
+        format!("x: {}", inner(price)),
+        format!("x: {}", inner(cents)),
+        format!("y: {},'aliases':['x']", inner(&format!("{{'name':'cents','type':'int'}},{price}"))),
+    ];
+    let sent = [json!({"x": {"price": 100}}), json!({"x": {"cents": 200}}), json!({"y": {"cents": 300, "price": 3}})];
+    let mut table = Table::of(Format::Avro, &schemas.map(|fields| avro(&fields)));
+    for (ids, may_mix) in [(&[1, 2, 3][..], false), (&[1, 3], true), (&[1, 3], true)] {
+        table.writer = RowWriter::new(table.writer.mapping().successor(), APPEND);
+        for id in ids {
+            table.send(*id, sent[*id as usize - 1].clone());
+            table.commit();
+        }
+        assert_eq!(table.writer.mapping().may_mix_fields(), may_mix, "{ids:?}");
+    }
+}

@@ -22,8 +22,9 @@ impl World {
         let mut running = self.nodes.values().filter_map(|node| node.running.as_ref());
         let all_know = running.all(|running| running.applied >= self.agreed.index());
         let decides = self.raft_leader().is_some() && self.everybody_is_a_member();
-        // With voters, a move ends a proposal after its last replica is in sync.
-        let have_moved = self.agreed.image().partitions().all(|(_, held)| held.moving.is_none() || held.voters().is_none());
+        // With voters, a move ends a proposal after its last replica is in sync. One that adds none ends a report later.
+        let ends_later = |held: &chronik_state::metadata::Partition| held.moving.is_some() && (held.voters().is_some() || held.awaits_verification());
+        let have_moved = !self.agreed.image().partitions().any(|(_, held)| ends_later(held));
         writes && all_read && have_moved && self.groups_have_healed() && all_know && decides && self.all_topics_are_there() && self.everybody_is_in_sync()
     }
 

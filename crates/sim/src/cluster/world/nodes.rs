@@ -203,8 +203,13 @@ impl World {
             Some(epoch) if self.handovers.leaving == Some(id) => Request::ShutDown { epoch },
             Some(epoch) => Request::Heartbeat { epoch, applied: running.seat.raft.applied_index(), report },
         };
+        // No simulated log has damage that its node does not know.
+        let verified = Vec::from_iter(running.image.awaited_verifications().filter(|report| report.broker == id));
         let asker = Asker::Node(id, node.life);
         self.ask(asker, id, request);
+        if !verified.is_empty() {
+            self.ask(asker, id, Request::Verified(verified));
+        }
     }
 
     /// Reports the logs of partitions without a leader.

@@ -55,7 +55,7 @@ impl World {
             Asker::Node(id, _) => Some(id),
             Asker::Client => None,
         };
-        let is_planned = self.has_handovers && matches!(request, Request::Elect { .. } | Request::Move { .. });
+        let is_planned = self.has_handovers && matches!(request, Request::Elect { .. } | Request::Move { .. } | Request::Verified(_));
         let planned = is_planned.then(|| request.clone());
         let Some((records, reply)) = running.seat.decide(from, request, now_ms) else { return Ok(()) };
         if let Some(request) = planned

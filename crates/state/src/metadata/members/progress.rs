@@ -89,9 +89,9 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
         ));
     }
     if verifying > 0 {
-        progress
-            .obstacles
-            .push("the replicas that stay are reading their records: see chronik-server cluster status".into());
+        progress.obstacles.push(
+            "the replicas that stay read their records, or wait for a repair: see chronik-server cluster status".into(),
+        );
     }
     if leaderless > 0 {
         progress
