@@ -18,7 +18,7 @@ use crate::step::{Action, Step};
 /// The type of a topic's values, and how they become rows.
 pub(crate) struct Source<'a> {
     pub(crate) tree: &'a Type,
-    /// 0 for a type that is not from the registry.
+    /// Its [rank](Mapping::rank); 0 for a type that is not from the registry.
     pub(crate) schema_id: i32,
     /// The column for a value that has no fields.
     pub(crate) only_column: &'static str,
@@ -31,7 +31,7 @@ pub(crate) struct Source<'a> {
 
 /// Returns the new mapping and the plan. An error makes the records of the schema bad rows.
 pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping, Step), RecordError> {
-    let Mapping { mut fields, last_column_id, origins, schemas, inherited, inherited_renames } = mapping.clone();
+    let Mapping { mut fields, last_column_id, origins, schemas, inherited, inherited_renames, ranks } = mapping.clone();
     let mut evolver = Evolver { source, last_column_id, origins, before: mapping, parent: String::new() };
     let mut step = through_optional(source.tree, |tree| {
         if source.unwraps_debezium { evolver.envelope(&mut fields, tree) } else { evolver.row(&mut fields, tree) }
@@ -42,6 +42,7 @@ pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping,
         schemas,
         inherited,
         inherited_renames,
+        ranks,
         fields: [own, &added, fixed].concat(),
         last_column_id: evolver.last_column_id,
         origins: evolver.origins,
@@ -154,11 +155,13 @@ impl Evolver<'_> {
             let absences = if gets_number { scope.absences_of(field, origins) } else { Vec::new() };
             let changes_names = evidence.is_none() || origin.name != field.name || !field.aliases.is_empty();
             let rivals = if changes_names { self.rivals(columns, index) } else { Rivals::default() };
+            let is_mixed = origin.reused_from.is_some_and(|from| from <= origin.schema);
             let needs_name = origin.with_spans(|origin| scope.adopt(field, &siblings, evidence, origin, &rivals));
             absences.into_iter().for_each(|id| origin.note_absence(message, id));
             let column = &mut columns[index];
             let key = inherited::key(&self.parent, column, &origin);
-            let is_renamed = needs_name && evidence.is_some();
+            // This is the rename that the replaced table had, unless a later field has filled the column already.
+            let is_renamed = needs_name && evidence.is_some() && !is_mixed;
             let missed_rename =
                 self.before.inherited_renames.get(&key).copied().filter(|until| scope.schema_id < *until);
             origin.reused_from = origin.reused_from.or(missed_rename).filter(|_| !is_renamed);

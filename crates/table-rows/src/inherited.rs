@@ -76,7 +76,8 @@ fn collect_renames(columns: &[Column], parents: &[String], origins: &Origins, re
             |other: &&Origin| other.records == origin.records && other.numbers.keys().eq(origin.numbers.keys());
         let given_up =
             origin.former.iter().filter(|(name, _)| holders.get(name).into_iter().flatten().all(is_of_same_event));
-        for (name, until) in given_up {
+        // A shared column has the present names of other messages among its former ones.
+        for (name, until) in given_up.filter(|_| !origin.is_shared()) {
             renames.extend(parents.iter().map(|parent| (key_of(parent, name, column, origin), *until)));
         }
     }

@@ -45,6 +45,9 @@ pub struct Mapping {
     pub(crate) inherited: BTreeMap<String, String>,
     /// The former names in that table, by the same keys, each with its entry of [`Origin::former`].
     pub(crate) inherited_renames: BTreeMap<String, i32>,
+    /// The [`Origins`] take a higher schema ID for a later version. A version that another subject has registered first keeps its
+    /// low ID, and has the number here in its place. `None` in a table from before this rule, which goes by the IDs alone.
+    pub(crate) ranks: Option<BTreeMap<i32, i32>>,
 }
 
 /// By field ID. A column that another program has added has no origin, and gets nulls.
@@ -114,6 +117,8 @@ struct Property<T> {
     inherited: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     inherited_renames: BTreeMap<String, i32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ranks: Option<BTreeMap<i32, i32>>,
 }
 
 impl Origin {
@@ -164,7 +169,8 @@ impl Default for Mapping {
             Field::optional(ERROR_FIELD_ID, "_error", Type::String),
         ];
         let (origins, schemas, inherited, inherited_renames) = Default::default();
-        Self { fields, last_column_id: LAST_FIXED_FIELD_ID, origins, schemas, inherited, inherited_renames }
+        let ranks = Some(BTreeMap::new());
+        Self { fields, last_column_id: LAST_FIXED_FIELD_ID, origins, schemas, inherited, inherited_renames, ranks }
     }
 }
 
@@ -196,6 +202,7 @@ impl Mapping {
             schemas: stored.schemas,
             inherited: stored.inherited,
             inherited_renames: stored.inherited_renames,
+            ranks: stored.ranks,
         })
     }
 
@@ -209,7 +216,9 @@ impl Mapping {
 
     /// Returns the IDs of the newest registered schemas that had the fields of the columns.
     pub fn schema_ids(&self) -> Vec<i32> {
-        let mut ids = Vec::from_iter(self.origins.values().map(|origin| origin.schema).filter(|id| *id > 0));
+        let by_rank = BTreeMap::from_iter(self.ranks.iter().flatten().map(|(id, rank)| (*rank, *id)));
+        let ranks = self.origins.values().map(|origin| origin.schema).filter(|rank| *rank > 0);
+        let mut ids = Vec::from_iter(ranks.map(|rank| by_rank.get(&rank).copied().unwrap_or(rank)));
         ids.sort_unstable();
         ids.dedup();
         ids
@@ -241,11 +250,20 @@ impl Mapping {
         }
     }
 
-    /// Returns whether a column may have the values of two fields: the table has records from before and after its name
-    /// may have been reused.
-    pub fn may_mix_fields(&self) -> bool {
-        let mut changes = self.origins.values().filter_map(|origin| origin.reused_from);
-        changes.any(|id| self.schemas.range(..id).next().is_some() && self.schemas.range(id..).next().is_some())
+    /// Counts the columns that may have the values of two fields: the table has records from before and after a name may have been reused.
+    pub fn mixed_columns(&self) -> usize {
+        let ranks = || self.schemas.keys().map(|id| self.rank(*id));
+        let Some((lowest, highest)) = ranks().min().zip(ranks().max()) else { return 0 };
+        self.origins
+            .values()
+            .filter_map(|origin| origin.reused_from)
+            .filter(|from| lowest < *from && *from <= highest)
+            .count()
+    }
+
+    /// Returns the number that stands for a schema in the [`Origins`].
+    pub(crate) fn rank(&self, id: i32) -> i32 {
+        self.ranks.as_ref().and_then(|ranks| ranks.get(&id)).copied().unwrap_or(id)
     }
 
     /// Returns whether version 0.13 may have filled a column wrongly. It took a Protobuf field that got the number of another
@@ -265,13 +283,14 @@ impl Mapping {
     /// Returns the value of [`MAPPING_PROPERTY`]. It has to be committed together with the fields.
     pub fn property(&self) -> String {
         let (schemas, inherited) = (self.schemas.clone(), self.inherited.clone());
-        let inherited_renames = self.inherited_renames.clone();
+        let (inherited_renames, ranks) = (self.inherited_renames.clone(), self.ranks.clone());
         serde_json::to_string(&Property {
             version: VERSION,
             fields: &self.origins,
             schemas,
             inherited,
             inherited_renames,
+            ranks,
         })
         .expect("the keys are numbers and strings")
     }

@@ -54,7 +54,7 @@ pub trait Schemas {
     /// Returns `None` only if the registry certainly lacks the ID: that makes the record a bad row for good.
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable>;
 
-    /// Returns the IDs of the versions of a schema's subject, in any order.
+    /// Returns the IDs of the versions of a schema's subject, the oldest first.
     fn versions(&mut self, id: i32) -> Result<Vec<i32>, Unavailable>;
 
     /// Tells whose subjects have a schema. An unknown one has no topic.

@@ -1,7 +1,7 @@
 //! Applies the renames of the versions that a table has skipped. Their records may lie in a partition that is read later, may be
 //! compacted away, or may not exist, and yet they decide which column a field of a later version is.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem::discriminant;
 
 use chronik_schema::{Field, Format, RecordError, Schema, SchemaId, Type};
@@ -25,12 +25,18 @@ pub(crate) fn evolve_version(
     format: Format,
     schemas: &mut dyn Schemas,
 ) -> Result<Result<(Mapping, Step), RecordError>, Unavailable> {
+    if format == Format::Json || source.unwraps_debezium {
+        return Ok(evolve(mapping, source));
+    }
+    let versions = schemas.versions(source.schema_id)?;
+    let mapping = &with_ranks(mapping, &versions, source.schema_id);
+    let source = &Source { schema_id: mapping.rank(source.schema_id), ..*source };
     let direct = evolve(mapping, source);
-    let is_known = direct.as_ref().is_ok_and(|(evolved, _)| is_known(mapping, evolved));
-    if is_known || format == Format::Json || source.unwraps_debezium {
+    if direct.as_ref().is_ok_and(|(evolved, _)| is_known(mapping, evolved)) {
         return Ok(direct);
     }
-    let replayed = replay(mapping, &earlier(source.schema_id, format, schemas)?, source).and_then(|replayed| {
+    let earlier = earlier(mapping, &versions, source.schema_id, format, schemas)?;
+    let replayed = replay(mapping, &earlier, source).and_then(|replayed| {
         evolve(&replayed, &Source { last_used_column_id: Some(mapping.last_column_id), ..*source }).ok()
     });
     let has_history = |origin: &Origin| {
@@ -52,11 +58,39 @@ fn is_known(before: &Mapping, after: &Mapping) -> bool {
     before.fields == after.fields && before.origins.values().zip(after.origins.values()).all(is_same)
 }
 
-/// Returns the versions of a subject before schema `id`, oldest first.
-fn earlier(id: i32, format: Format, schemas: &mut dyn Schemas) -> Result<Vec<Registered>, Unavailable> {
+/// Gives each of the `versions` up to schema `id` a rank above those before it. A schema keeps its first rank.
+fn with_ranks(mapping: &Mapping, versions: &[i32], id: i32) -> Mapping {
+    let (mut mapping, mut seen, mut highest) = (mapping.clone(), BTreeSet::new(), 0);
+    let count = versions.iter().position(|version| *version == id).map_or(0, |index| index + 1);
+    if let Some(ranks) = &mut mapping.ranks {
+        for &version in versions[..count].iter().filter(|version| seen.insert(**version)) {
+            if version <= highest {
+                ranks.entry(version).or_insert(i32::saturating_add(highest, 1));
+            }
+            highest = highest.max(ranks.get(&version).copied().unwrap_or(version));
+        }
+        // The schema may be deleted, and registered again as a later version.
+        ranks.entry(id).or_insert(id);
+        ranks.retain(|id, rank| id != rank || mapping.schemas.contains_key(id));
+    }
+    mapping
+}
+
+/// Returns those of the `versions` that come before `rank`, oldest first, and each with its rank in the place of its ID.
+fn earlier(
+    mapping: &Mapping,
+    versions: &[i32],
+    rank: i32,
+    format: Format,
+    schemas: &mut dyn Schemas,
+) -> Result<Vec<Registered>, Unavailable> {
+    // The versions after its own may have lower IDs, and have no ranks yet.
+    let is_own = |id: &i32| mapping.ranks.is_some() && mapping.rank(*id) == rank;
+    let ranked = versions.iter().take_while(|id| !is_own(id)).map(|id| (mapping.rank(*id), *id));
     let mut found = Vec::new();
-    for &version in BTreeSet::from_iter(schemas.versions(id)?).range(..id).rev().take(EARLIER_MAX) {
-        found.extend(schemas.by_id(SchemaId::Id(version))?.filter(|earlier| earlier.schema.format() == format));
+    for (&rank, &id) in BTreeMap::from_iter(ranked).range(..rank).rev().take(EARLIER_MAX) {
+        let earlier = schemas.by_id(SchemaId::Id(id))?.filter(|earlier| earlier.schema.format() == format);
+        found.extend(earlier.map(|earlier| Registered { id: rank, ..earlier }));
     }
     found.reverse();
     Ok(found)

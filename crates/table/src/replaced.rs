@@ -57,7 +57,7 @@ impl Replaced {
             self.next_mapping = mapping.ok().map(|mapping| mapping.successor());
             // Version 0.13 took a reused Protobuf number for a rename, and the rebuild is the remedy for that.
             let flaws = record.head.totals.flaws;
-            if flaws.has_old_rows || (flaws.may_mix_fields && record.acknowledged_sequence > 0) {
+            if flaws.has_old_rows || (flaws.mixed_columns > 0 && record.acknowledged_sequence > 0) {
                 self.next_mapping.iter_mut().for_each(Mapping::forget_inherited_renames);
             }
         }

@@ -61,7 +61,7 @@ def a_cancelled_move_mends_its_origin_from_the_copy_that_it_has_made(cx):
     topic = written_topic(cx, [3])
     cluster[2].stop()
     commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", "1,2", "--no-wait")
-    eventually(lambda: len(cluster.partitions(topic)[0].isrs) == 2, "node 1 has its copy", timeout_s=60)
+    eventually(lambda: len(cluster.partitions(topic)[0].in_sync) == 2, "node 1 has its copy", timeout_s=60)
     for path in (cluster[3].data_dir / "topics").rglob("*.log"):
         with path.open("r+b") as file:
             file.write(path.read_bytes().replace(VALUES[1], b"the BROKEN value"))

@@ -227,6 +227,25 @@ def until_takes_a_group_back_also_in_a_partition_that_it_had_not_read(cx):
     equal([found.offset for found in committed_offsets(cx.consumer("old.billing"), [TopicPartition(f"old.{topic}", 1)])], [0])
 
 
+@breadth
+@case(**OWN)
+def a_longer_interval_hides_no_earlier_pause(cx):
+    journal = start_with_base(cx)
+    produce_lines(cx, topic := cx.topic(), "saved")
+    journal.wait()
+    with journal.switched_off():
+        produce_lines(cx, topic, "in the pause")
+        # Longer than a restore tolerates at the first interval, and shorter than the second.
+        time.sleep(15)
+        until_ms = passed_ms()
+        keys = set(journal.keys())
+    cx.broker.stop()
+    journal.attach(cx.broker, interval="1m").start()
+    eventually(lambda: set(journal.keys()) - keys, "the journal has a further entry", timeout_s=150)
+    refused = journal.backups.run("restore", topic, "--prefix", "old.", "--until", until_ms, code=REFUSED)
+    assert "may lack the changes" in " ".join(refused.error.split()), refused
+
+
 def lose_records_in_a_pause(cx):
     """Only a backup has the topic `offers`, and without its last record."""
     journal = start_with_base(cx)

@@ -82,9 +82,9 @@ pub(super) fn check_all_deleted(
     let topics = listed("topic", &Vec::from_iter(present.iter().map(String::as_str)));
     Err(Error::NeedsChoice {
         what: harmless(&format!(
-            "no point of the journal has `{absent}`, and a backup with it lacks later records of {topics}"
+            "no point of the journal has `{absent}`. If a backup has it, that one lacks later records of {topics}"
         )),
-        fix: "restore each topic by a command of its own, which takes its last state".to_owned(),
+        fix: "check the name, or restore each topic by a command of its own, which takes its last state".to_owned(),
     })
 }
 

@@ -45,6 +45,7 @@ pub(super) struct Candidate<'a> {
     pub(super) precedes_deletion: bool,
     /// See [`await_writer`].
     pub(super) writer_ms: Option<i64>,
+    /// That of the journal's last entry.
     pub(super) interval_ms: i64,
 }
 
@@ -126,8 +127,11 @@ impl Candidate<'_> {
             Some(next) => next.previous_ms.unwrap_or(wanted_ms),
             None => head.time_ms.max(self.writer_ms.unwrap_or(i64::MIN)),
         };
+        // A longer interval of today does not make an earlier pause usual.
+        let then = chain.try_read(head.number).await?.map(|stored| stored.entry);
+        let interval_ms = then.map_or(self.interval_ms, |entry| entry.point_interval_ms.unwrap_or(entry.interval_ms));
         let is_unproven = next.as_ref().is_some_and(|next| next.previous_ms.is_none());
-        if is_unproven && Shortfall::of(wanted_ms, head.time_ms, self.interval_ms) == Shortfall::Long {
+        if is_unproven && Shortfall::of(wanted_ms, head.time_ms, interval_ms) == Shortfall::Long {
             observer.remark(&format!(
                 "warning: the journal has no point from {} to {}, and version 0.13 has not stored whether the cluster was idle \
                  or cut off from the store",
@@ -135,7 +139,7 @@ impl Candidate<'_> {
                 rfc3339(wanted_ms)
             ));
         }
-        let shortfall = Shortfall::of(wanted_ms, known_ms, self.interval_ms);
+        let shortfall = Shortfall::of(wanted_ms, known_ms, interval_ms);
         let stops = match wanted {
             _ if self.has_later_records => self.precedes_deletion || shortfall != Shortfall::Usual,
             Wanted::End => shortfall == Shortfall::Long && wanted_ms.saturating_sub(known_ms) > CHOICE_MS,

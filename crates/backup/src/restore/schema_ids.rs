@@ -139,7 +139,7 @@ impl Compared {
         }
         (!names.is_empty()).then(|| {
             format!(
-                "the schemas of {}, whose ids name other schemas in this cluster. Consumers would read wrong values, and no table is \
+                "the schemas of {}, whose ids name other schemas in this cluster. Consumers may read wrong values, and no table is \
                  switched on",
                 listed("topic", &names)
             )
@@ -150,11 +150,12 @@ impl Compared {
 /// The name of a record has no hyphen, so `TOPIC-eu-value` belongs to another topic. A subject that is only such a name may type any table.
 fn may_use(topic: &Topic, subject: &str) -> bool {
     let config = |name: &str| topic.configs.get(name).map_or("", String::as_str);
+    let is_record_name = !subject.contains('/') && !subject.ends_with(".proto") && !subject.ends_with(".json");
     let is_listed = subjects(config(SUBJECTS_CONFIG)).any(|listed| listed == subject);
     is_listed
         || match subject.rsplit_once('-') {
             Some((name, _)) => config(RESTORE_CONFIG).split(' ').next() == Some(name),
-            None => !matches!(config(TABLE_CONFIG), "" | "none"),
+            None => is_record_name && !matches!(config(TABLE_CONFIG), "" | "none"),
         }
 }
 

@@ -77,8 +77,8 @@ pub struct TableHead {
     guessed_rows: u64,
     #[prost(bool, tag = "21")]
     has_old_rows: bool,
-    #[prost(bool, tag = "22")]
-    may_mix_fields: bool,
+    #[prost(uint64, tag = "22")]
+    mixed_columns: u64,
 }
 
 impl From<&TableRecord> for Table {
@@ -138,7 +138,7 @@ impl From<Head> for TableHead {
             has_guessed_order,
             flaws,
         } = totals;
-        let Flaws { bad_sequence, stale_sequence, guessed_rows, has_old_rows, may_mix_fields } = flaws;
+        let Flaws { bad_sequence, stale_sequence, guessed_rows, has_old_rows, mixed_columns } = flaws;
         let (topic_id, mode) = (topic_id.0.to_vec(), mode.name().to_owned());
         TableHead {
             directory,
@@ -160,7 +160,7 @@ impl From<Head> for TableHead {
             stale_sequence,
             guessed_rows,
             has_old_rows,
-            may_mix_fields,
+            mixed_columns,
             committed_ms,
             complete_ms,
         }
@@ -182,8 +182,8 @@ impl TryFrom<TableHead> for Head {
             has_guessed_order,
             ..
         } = head;
-        let TableHead { bad_sequence, stale_sequence, guessed_rows, has_old_rows, may_mix_fields, .. } = head;
-        let flaws = Flaws { bad_sequence, stale_sequence, guessed_rows, has_old_rows, may_mix_fields };
+        let TableHead { bad_sequence, stale_sequence, guessed_rows, has_old_rows, mixed_columns, .. } = head;
+        let flaws = Flaws { bad_sequence, stale_sequence, guessed_rows, has_old_rows, mixed_columns };
         let totals = Totals {
             rows,
             bad_rows,
@@ -245,7 +245,7 @@ mod tests {
                     stale_sequence: 16,
                     guessed_rows: 17,
                     has_old_rows: true,
-                    may_mix_fields: true,
+                    mixed_columns: 18,
                 },
             },
             committed_ms: 10,

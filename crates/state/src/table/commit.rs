@@ -117,7 +117,8 @@ pub enum Stop {
     #[error(
         "partition {partition} has lost its records from offset {offset} on, and the table has rows of them. \
          If this cluster runs on a copy of another's data, first give it another `tables.url`. \
-         `table resume` keeps these rows, and an upsert table their updates and deletions; `table rebuild` writes a new table"
+         `table resume` keeps these rows, and an upsert table their updates and deletions. It adds the records that get these \
+         offsets next, so an append table of a mirror would have them twice. `table rebuild` writes a new table"
     )]
     Truncated { partition: usize, offset: Offset },
     #[error(

@@ -22,8 +22,8 @@ pub struct Flaws {
     pub guessed_rows: u64,
     /// Version 0.13 has written rows of a kind in which it made mistakes.
     pub has_old_rows: bool,
-    /// A column may have the values of a field that has given up its name.
-    pub may_mix_fields: bool,
+    /// The columns that may have the values of a field that has given up its name.
+    pub mixed_columns: u64,
 }
 
 /// The flaws that no operator has acknowledged.
@@ -106,7 +106,7 @@ impl Progress {
             stale_sequence: self.stale_sequence,
             guessed_rows: self.guessed_rows.min(self.rows),
             has_old_rows: self.has_old_rows == Some(true),
-            may_mix_fields: false,
+            mixed_columns: 0,
         }
     }
 }
@@ -148,7 +148,7 @@ impl Table {
             stale_rows: if is_new(totals.flaws.stale_sequence) { self.stale_rows(key_scope) } else { 0 },
             guessed_rows: self.guessed_rows(),
             has_old_rows: totals.flaws.has_old_rows && acknowledged == 0,
-            may_mix_fields: totals.flaws.may_mix_fields && acknowledged == 0,
+            may_mix_fields: totals.flaws.mixed_columns > 0 && acknowledged == 0,
         }
     }
 

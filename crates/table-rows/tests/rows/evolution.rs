@@ -297,7 +297,7 @@ fn another_program_may_rename_add_and_drop_columns() {
     let (mut fields, property) = (table.writer.mapping().fields(), table.writer.mapping().property());
     let earlier = r#"{"version":1,"fields":{"12":{"name":"a","schema":1},"13":{"name":"b","schema":1}}}"#;
     let with_records = earlier.replace(":1}", r#":1,"records":[1466425173]}"#);
-    assert_eq!(property, with_records.replace("}}}", r#"}},"schemas":{"1":3548710384}}"#));
+    assert_eq!(property, with_records.replace("}}}", r#"}},"schemas":{"1":3548710384},"ranks":{"1":1}}"#));
     assert_eq!(Mapping::load(&fields, 13, Some(earlier)).unwrap().property(), earlier);
     fields[0].name = "renamed".to_owned();
     fields[1] = Field::optional(14, "added", Type::Uuid);
@@ -553,7 +553,7 @@ fn a_protobuf_name_that_may_have_passed_to_another_field_is_noted() {
             table.send(*id, json!({"id": 7}));
             table.commit();
         }
-        table.writer.mapping().may_mix_fields()
+        table.writer.mapping().mixed_columns() > 0
     };
     let (first, reused) = ("int64 id = 1; int64 price = 2;", "int64 id = 1; int64 price_cents = 2; int64 price = 3;");
     // A schema that another subject has registered keeps its lower ID.
@@ -588,7 +588,7 @@ fn a_rebuild_notes_a_rename_that_it_does_not_find_again() {
             table.send(id, sent[id as usize - 1].clone());
             table.commit();
         }
-        assert_eq!(table.writer.mapping().may_mix_fields(), may_mix, "{lists_versions}, {order:?}");
+        assert_eq!(table.writer.mapping().mixed_columns() > 0, may_mix, "{lists_versions}, {order:?}");
     }
 }
 
@@ -609,6 +609,28 @@ fn a_missed_rename_counts_in_a_renamed_struct_and_after_a_second_rebuild() {
             table.send(*id, sent[*id as usize - 1].clone());
             table.commit();
         }
-        assert_eq!(table.writer.mapping().may_mix_fields(), may_mix, "{ids:?}");
+        assert_eq!(table.writer.mapping().mixed_columns() > 0, may_mix, "{ids:?}");
+    }
+}
+
+#[test]
+fn a_table_from_before_the_ranks_goes_by_the_ids() {
+    let schemas = ["cents: 'int','aliases':['price']", "price: 'int'"].map(avro);
+    for (has_ranks, columns) in [(true, "cents int"), (false, "price int, cents int")] {
+        let mut table = Table::of(Format::Avro, &schemas);
+        table.registry.order = Some(vec![2, 1]);
+        table.send(2, json!({"price": 1}));
+        table.commit();
+        let mapping = table.writer.mapping();
+        let mut property: Value = serde_json::from_str(&mapping.property()).unwrap();
+        property.as_object_mut().unwrap().retain(|key, _| has_ranks || key != "ranks");
+        let property = property.to_string();
+        table.writer = RowWriter::new(
+            Mapping::load(&mapping.fields(), mapping.last_column_id(), Some(&property)).unwrap(),
+            APPEND,
+        );
+        table.send(1, json!({"cents": 2}));
+        assert_eq!(table.columns(), columns);
+        assert!(table.writer.mapping().schema_ids().contains(&1));
     }
 }

@@ -141,17 +141,26 @@ fn check(form: Form, seed: u64) {
     let history = History::random(form, random);
     let schemas = Vec::from_iter((0..VERSIONS).map(|version| history.schema(version)));
     table.registry.is_one_subject = true;
-    schemas.iter().for_each(|schema| table.register(history.format(), schema));
+    // Other subjects may have registered the versions in any order.
+    let mut ids = Vec::from_iter(1..=VERSIONS as i32);
+    if seed % 2 == 1 {
+        Rng::with_seed(seed).shuffle(&mut ids);
+    }
+    let by_id = BTreeMap::from_iter(ids.iter().zip(&schemas));
+    by_id.values().for_each(|schema| table.register(history.format(), schema));
+    table.registry.order = Some(ids.clone());
     let events = history.versions[0].len();
     let order = Vec::from_iter((0..6).map(|_| (random.usize(..VERSIONS), random.usize(..events))));
     for (version, event) in &order {
-        table.send(*version as i32 + 1, history.record(*version, *event));
+        table.send(ids[*version], history.record(*version, *event));
         if random.bool() {
             table.commit();
         }
     }
     let rows = values(&table.merged());
-    let context = || format!("{form:?}, seed {seed}: {schemas:#?} in the order {order:?} give {}", json!(rows));
+    let context = || {
+        format!("{form:?}, seed {seed}: {schemas:#?} with the IDs {ids:?} in the order {order:?} give {}", json!(rows))
+    };
     let (mut fields_of_column, mut columns_of_field) = (BTreeMap::new(), BTreeMap::new());
     for (row, (version, event)) in rows.iter().zip(&order) {
         let cells = if form == Form::Union { &row[format!("E{event}")] } else { row }.as_object();

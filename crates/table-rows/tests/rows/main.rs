@@ -29,6 +29,8 @@ struct Registry {
     is_down: bool,
     /// The schemas are the versions of one subject.
     is_one_subject: bool,
+    /// The IDs of its versions, if these do not rise.
+    order: Option<Vec<i32>>,
 }
 
 impl Schemas for Registry {
@@ -37,7 +39,8 @@ impl Schemas for Registry {
     }
 
     fn versions(&mut self, _: i32) -> Result<Vec<i32>, Unavailable> {
-        Ok(self.schemas.iter().filter(|_| self.is_one_subject).map(|schema| schema.id).collect())
+        let rising = || self.schemas.iter().filter(|_| self.is_one_subject).map(|schema| schema.id).collect();
+        Ok(self.order.clone().unwrap_or_else(rising))
     }
 
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable> {

@@ -94,6 +94,15 @@ async fn cancel(arguments: &MoveArguments, file: Option<&Plan>, cluster: &Cluste
         refused = requests::alter(cluster, &moves.keys().map(|id| (id, None)).collect::<Vec<_>>()).await?;
         let still: BTreeSet<_> = moves.keys().chain(selected.iter().flat_map(Plan::keys)).collect();
         remove_throttle(cluster, still.into_iter().filter(|id| !refused.contains_key(*id))).await;
+        let listed = requests::list(cluster).await.unwrap_or_default();
+        let returning =
+            Vec::from_iter(moves.keys().filter(|id| listed.contains_key(*id) && !refused.contains_key(*id)));
+        if !returning.is_empty() {
+            print::remark(&format!(
+                "note: the new replicas of {} stay until an original one has read its records: see chronik-server cluster status",
+                named(returning)
+            ));
+        }
     }
     let done = if arguments.dry_run { "would be cancelled" } else { "cancelled" };
     let rows = moves.iter().map(|(id, moving)| {
