@@ -5,7 +5,7 @@ use chronik_state::rule::{Rule, without};
 
 const GATE_SEEDS: u64 = 20;
 /// Few seeds need `JoinsWithTheDrained`. After a change of the simulator, `handovers rules --seeds 20000` names the first.
-const REJOIN_SEED: u64 = 1053;
+const REJOIN_SEED: u64 = 556;
 
 #[test]
 fn a_planned_handover_loses_no_record() {
