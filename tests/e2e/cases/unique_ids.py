@@ -4,15 +4,17 @@ import shutil
 
 from harness import commands, wire
 from harness.backups import Backups, destroy
+from harness.configs import config_values
 from harness.context import equal, eventually
 from harness.followers import leader_and_followers, wait_in_sync
+from harness.journal import Journal
 from harness.links import OWN, linked, wait_until_equal
 from harness.members import ElasticCluster
 from harness.messages import call
 from harness.producer_ids import GAP_MIN, producer_id
 from harness.recovery import ACCEPT_DATA_LOSS, recover
 from harness.registry import breadth, case
-from harness.schema_registry import TOPIC, Registry, avro, produce
+from harness.schema_registry import TOPIC, Registry, avro, framed, produce
 from harness.store import Directory
 
 INVALID_RECORD = 87
@@ -112,6 +114,29 @@ def a_restored_topic_gets_no_table_from_the_schemas_of_another_cluster(cx):
     backups("restore", "same")
     assert "name other schemas in this cluster" in backups.run("restore", "other", code=commands.INCOMPLETE).out
     equal(["chronik.table" in commands.run(cx, "topic", "describe", name).out for name in ("same", "other")], [True, False])
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_restore_finds_foreign_ids_in_topics_without_a_subject(cx):
+    journal = Journal(cx, Directory(cx)).start()
+    journal.wait()
+    schema_id, producer = Registry(cx.broker).register("orders-value", avro("Order", "a")), cx.producer(compression_type="zstd")
+    for name, record in {
+        "in.value": {"value": framed(schema_id)},
+        "in.key": {"key": framed(schema_id), "value": b"text"},
+        "in.header": {"value": b"\0", "headers": [("__value_schema_id", framed(schema_id, b""))]},
+        "in.number": {"key": framed(schema_id, b"123"), "value": b"text"},
+    }.items():
+        producer.produce(cx.topic(name=name, configs={"chronik.table": "append"}), **record)
+    equal(producer.flush(60), 0)
+    sources = {"journal.": ("--until", journal.wait()), "backup.": ("--backup", journal.backups("create")["backup"])}
+    commands.run(cx, "topic", "delete", TOPIC, "--yes")
+    eventually(lambda: register(cx.broker, "users") == schema_id, "a new registry counts from 1")
+    for prefix, source in sources.items():
+        [line] = journal.backups("restore", "in.*", "--prefix", prefix, *source, code=commands.INCOMPLETE)["lacks"]
+        for name, is_foreign in ("value", True), ("key", True), ("header", True), ("number", False):
+            topic = f"{prefix}in.{name}"
+            equal((f"`{topic}`" in line, config_values(cx, "topic", topic).get("chronik.table") != "append"), (is_foreign, is_foreign), line)
 
 
 @case(fresh=True, only_chronik=True)

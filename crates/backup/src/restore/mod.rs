@@ -11,6 +11,7 @@ mod deletions;
 mod earlier;
 mod expired_points;
 mod exposure;
+mod foreign_ids;
 mod gaps;
 mod groups;
 mod journal_end;
@@ -68,7 +69,7 @@ pub async fn run(
     observer: &dyn Observer,
 ) -> Result<Restored, Error> {
     let live = patiently(cluster, async || Live::read(cluster).await).await?;
-    let (Manifest { mut summary, mut contents }, tail, saved) =
+    let plan::Plan { manifest: Manifest { mut summary, mut contents }, tail, saved_acls: saved, foreign_ids } =
         Box::pin(plan::make(options, cluster, live.checks_acls(), repository, observer)).await?;
     exposure::fit_acls(options, &mut contents, &live, observer)?;
     if tail.adoption_number.is_some() {
@@ -118,7 +119,8 @@ pub async fn run(
         topics::create(cluster, &missing).await?;
         let created = topics::prepare(cluster, &contents.topics).await?;
         let budget = Budget::new(repository, &options.transfer);
-        let ages = records::restore(cluster, repository, &contents.topics, &tail, &created, &budget, observer).await?;
+        let filled = (contents.topics.as_slice(), created.as_slice());
+        let ages = records::restore(cluster, repository, filled, &tail, &foreign_ids, &budget, observer).await?;
         let found = Vec::from_iter(others.into_iter().filter(|topic| ages.expiring.contains(&topic.id)));
         retention::warn_after_copy(&found, "retention.ms", observer);
         let found = Box::pin(retention::found_oversized(cluster, &contents.topics, &ages)).await?;
@@ -130,7 +132,7 @@ pub async fn run(
                 retention::expired(contents.topics.iter(), until_ms, |topic| ages.newest_ms.get(&topic.id).copied());
             lacks.extend(expired.filter(|line| !summary.lacks.contains(line)));
         }
-        let filled = (contents.topics.as_slice(), created.as_slice());
+        lacks.extend(Box::pin(foreign_ids.guard(cluster)).await?);
         lacks.extend(Box::pin(retention::check_starts(options, cluster, filled, observer)).await?);
         state::write(cluster, &contents.state.records, false).await?;
         // Quotas come late, because they would throttle the restore.

@@ -18,6 +18,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use super::choice::{self, Choice};
 use super::cut::{End, cut, ended_early};
 use super::earlier::{Earlier, Place, has_records, places};
+use super::foreign_ids::ForeignIds;
 use super::tail::Tail;
 use super::{
     expired_points, gaps, moved, newer, omitted, others, reach, retention, retired, schema_ids, skipped, state,
@@ -30,14 +31,21 @@ use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
 use crate::schemas;
 
-/// Also returns the saved ACLs, which the manifest keeps only if they are restored.
+pub(super) struct Plan {
+    pub(super) manifest: Manifest,
+    pub(super) tail: Tail,
+    /// The manifest keeps them only if they are restored.
+    pub(super) saved_acls: Protection,
+    pub(super) foreign_ids: ForeignIds,
+}
+
 pub(super) async fn make(
     options: &RestoreOptions,
     cluster: &Cluster,
     checks_acls: bool,
     repository: &Repository,
     observer: &dyn Observer,
-) -> Result<(Manifest, Tail, Protection), Error> {
+) -> Result<Plan, Error> {
     reach::check_time(options, observer).await?;
     let (asked, mut is_successor) = (options, false);
     let has_until = options.until_ms.is_some();
@@ -95,7 +103,7 @@ pub(super) async fn make(
     let label = label.unwrap_or_else(|| format!("--backup {}", manifest.summary.id));
     let mut names: BTreeMap<_, _> =
         manifest.contents.topics.iter().map(|topic| (topic.id.clone(), topic.name.clone())).collect();
-    let mut manifest = reduce(manifest, (&label, &tail), options, cluster, repository, observer).await?;
+    let (mut manifest, foreign_ids) = reduce(manifest, (&label, &tail), options, cluster, repository, observer).await?;
     let renamed =
         manifest.contents.topics.iter().filter(|topic| names.remove(&topic.id).is_none_or(|name| name != topic.name));
     let renamed = renamed.map(|topic| topic.id.clone()).collect();
@@ -133,7 +141,7 @@ pub(super) async fn make(
     }
     warnings::of_share_groups(&manifest.contents.groups, observer);
     tail.keep_topics(&manifest.contents.topics);
-    Ok((manifest, tail, saved_acls))
+    Ok(Plan { manifest, tail, saved_acls, foreign_ids })
 }
 
 /// `label` names the source in [`RESTORE_CONFIG`].
@@ -144,7 +152,7 @@ async fn reduce(
     cluster: &Cluster,
     repository: &Repository,
     observer: &dyn Observer,
-) -> Result<Manifest, Error> {
+) -> Result<(Manifest, ForeignIds), Error> {
     let (saved, wanted) = (Patterns::new(&summary.selection), &options.transfer.topics);
     let is_wanted =
         |name: &str| Patterns::new(wanted).covers(name) || (name == SCHEMAS_TOPIC && options.restores(Part::Schemas));
@@ -230,6 +238,7 @@ async fn reduce(
     rename(options, &mut contents)?;
     let is_named = options.transfer.topics.iter().any(|name| name == SCHEMAS_TOPIC);
     let live = metadata.topics.get(SCHEMAS_TOPIC).filter(|topic| topic.is_internal);
+    let mut compared = schema_ids::Findings::default();
     if let Some(saved) = registry.as_ref().filter(|_| is_named || options.restores(Part::Schemas)) {
         match schemas::plan(cluster, &summary, label, saved.clone(), is_named, observer).await? {
             Some(topic) => {
@@ -240,20 +249,20 @@ async fn reduce(
             }
             None => {
                 let lacks = schema_ids::lacks(cluster, repository, (saved, tail), &mut contents.topics, observer);
-                summary.lacks.extend(Box::pin(lacks).await?);
+                compared = Box::pin(lacks).await?;
             }
         }
     } else if metadata.cluster_id.as_deref() == Some(&*summary.cluster_id) {
         if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
             let warned =
                 schema_ids::warn(cluster, live.is_some(), repository, (saved, tail), &mut contents.topics, observer);
-            summary.lacks.extend(Box::pin(warned).await);
+            compared = Box::pin(warned).await;
         }
     } else if live.is_some() {
         if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
             let guarded =
                 schema_ids::guard_other_meanings(cluster, repository, (saved, tail), &mut contents.topics, observer);
-            summary.lacks.extend(Box::pin(guarded).await);
+            compared = Box::pin(guarded).await;
         }
         observer.remark(
             "warning: the backup is of another cluster, and its schemas are not restored. Unless the schema registry of this \
@@ -266,6 +275,7 @@ async fn reduce(
              it with --include schemas before an application registers a schema",
         );
     }
+    summary.lacks.extend(compared.lacks);
     for topic in &mut contents.topics {
         topic.replication_factor = options.replication_factor.unwrap_or(topic.replication_factor.min(nodes));
     }
@@ -283,7 +293,7 @@ async fn reduce(
     contents.users.retain(|_| options.restores(Part::Users));
     contents.acls.retain(|_| options.restores(Part::Acls));
     contents.quotas.retain(|_| options.restores(Part::Quotas));
-    Ok(Manifest { summary, contents })
+    Ok((Manifest { summary, contents }, compared.foreign_ids))
 }
 
 /// Returns the best backup that has all wanted topics, without its other topics. No kept point of `journal` has them.

@@ -11,6 +11,7 @@ use chronik_operations::offsets;
 use chronik_tier::backup::{BackupError, Chunk, Partition, Replay, Repository, Topic};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
+use super::foreign_ids::ForeignIds;
 use super::retention::{Ages, newest_batch_ms, oldest_batch_ms};
 use super::tail::Tail;
 use crate::budget::Budget;
@@ -36,15 +37,16 @@ struct Target<'a> {
     first_offset: i64,
     /// The leader at that time.
     first_leader: Option<i32>,
+    foreign_ids: &'a ForeignIds,
 }
 
 /// Returns when all records are committed. `created` has the order of `topics`.
 pub(super) async fn restore(
     cluster: &Cluster,
     repository: &Repository,
-    topics: &[Topic],
+    (topics, created): (&[Topic], &[chronik_client::Topic]),
     tail: &Tail,
-    created: &[chronik_client::Topic],
+    foreign_ids: &ForeignIds,
     budget: &Budget,
     observer: &dyn Observer,
 ) -> Result<Ages, Error> {
@@ -54,7 +56,16 @@ pub(super) async fn restore(
         for (index, saved) in (0..).zip(&topic.partitions) {
             let first_offset = ends[&(topic.name.clone(), index)];
             let first_leader = created.partition(index).and_then(|partition| partition.leader);
-            targets.push(Target { cluster, topic, topic_id: created.id, index, saved, first_offset, first_leader });
+            targets.push(Target {
+                cluster,
+                topic,
+                topic_id: created.id,
+                index,
+                saved,
+                first_offset,
+                first_leader,
+                foreign_ids,
+            });
         }
     }
     let progress = Progress::default();
@@ -145,6 +156,7 @@ impl Target<'_> {
             found.map_or((-1, None), |found| (found.error_code, found.error_message.clone()))
         };
         for records in requests {
+            self.foreign_ids.examine(&self.topic.name, &records);
             let partition_data = vec![message!(PartitionProduceData { index: self.index, records: Some(records) })];
             let topic_data = vec![message!(TopicProduceData { topic_id: self.topic_id, partition_data })];
             let request = message!(ProduceRequest { acks: -1, timeout_ms: TIMEOUT_MS, topic_data });

@@ -1,5 +1,6 @@
 //! Compares the saved schema registry with the one that the cluster keeps. A restore cannot write to that one.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use chronik_tier::backup::{BackupError, Repository, Topic};
 use chronik_units::text::{harmless, listed};
 use tokio::time::timeout;
 
+use super::foreign_ids::{self, ForeignIds};
 use super::schema_versions::Versions;
 use super::tail::Tail;
 use crate::chain::Chain;
@@ -27,29 +29,40 @@ const UNKNOWN: &str = "any schemas that were deleted since";
 const UNASKED_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_BYTES: i32 = 1 << 20;
 
+/// The result of a comparison.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) lacks: Vec<String>,
+    pub(super) foreign_ids: ForeignIds,
+}
+
 /// The two registries.
 struct Compared {
     saved: Versions,
     live: Versions,
 }
 
-/// Returns the lines for a restore that is asked for the schemas, and keeps the registry of the cluster.
+/// Compares for a restore that is asked for the schemas, and keeps the registry of the cluster.
 pub(super) async fn lacks(
     cluster: &Cluster,
     repository: &Repository,
     saved: (&Topic, &Tail),
     topics: &mut [Topic],
     observer: &dyn Observer,
-) -> Result<Vec<String>, Error> {
+) -> Result<Findings, Error> {
     match Compared::read(cluster, repository, saved).await {
         Err(Error::Cluster(error)) if error.is_denied() => {
-            Ok(vec![format!("{UNKNOWN}: the check needs Read on {SCHEMAS_TOPIC}")])
+            let lacks = vec![format!("{UNKNOWN}: the check needs Read on {SCHEMAS_TOPIC}")];
+            Ok(Findings { lacks, ..Findings::default() })
         }
-        read => read.map(|both| both.missing().into_iter().chain(both.guard(topics, observer)).collect()),
+        read => read.map(|both| {
+            let guarded = both.guard(topics, observer);
+            Findings { lacks: both.missing().into_iter().chain(guarded.lacks).collect(), ..guarded }
+        }),
     }
 }
 
-/// Warns of the lost schemas in a restore that is not asked for them, so a failed comparison does not stop it. Returns the line of
+/// Warns of the lost schemas in a restore that is not asked for them, so a failed comparison does not stop it. Returns the findings of
 /// [`guard_other_meanings`].
 pub(super) async fn warn(
     cluster: &Cluster,
@@ -58,12 +71,12 @@ pub(super) async fn warn(
     saved: (&Topic, &Tail),
     topics: &mut [Topic],
     observer: &dyn Observer,
-) -> Option<String> {
-    let mut line = None;
+) -> Findings {
+    let mut findings = Findings::default();
     let lost = match has_registry {
         true => match timeout(UNASKED_TIMEOUT, Compared::read(cluster, repository, saved)).await {
             Ok(Ok(both)) => {
-                line = both.guard(topics, observer);
+                findings = both.guard(topics, observer);
                 both.missing()
             }
             Ok(Err(Error::Cluster(error))) if error.is_denied() => {
@@ -80,21 +93,21 @@ pub(super) async fn warn(
     if let Some(lost) = lost {
         observer.remark(&harmless(&format!("warning: the restore does not bring back {lost}")));
     }
-    line
+    findings
 }
 
 /// Switches off the tables of the `topics` whose schema ids name other schemas in this cluster, which would type their records at
-/// once, or all if the registries cannot be compared. Returns a line for these topics.
+/// once, or all if the registries cannot be compared. The findings have a line for these topics.
 pub(super) async fn guard_other_meanings(
     cluster: &Cluster,
     repository: &Repository,
     saved: (&Topic, &Tail),
     topics: &mut [Topic],
     observer: &dyn Observer,
-) -> Option<String> {
+) -> Findings {
     match Compared::read(cluster, repository, saved).await {
         Ok(both) => both.guard(topics, observer),
-        Err(error) => guard_all(topics, &error),
+        Err(error) => Findings { lacks: Vec::from_iter(guard_all(topics, &error)), ..Findings::default() },
     }
 }
 
@@ -119,15 +132,15 @@ impl Compared {
     }
 
     /// See [`guard_other_meanings`]. It warns of the subjects that no topic is known to use.
-    fn guard(&self, topics: &mut [Topic], observer: &dyn Observer) -> Option<String> {
-        let subjects = self.saved.subjects_with_other_meanings(&self.live);
-        let (mut names, mut unclaimed) = (Vec::new(), subjects.clone());
+    fn guard(&self, topics: &mut [Topic], observer: &dyn Observer) -> Findings {
+        let (subjects, ids) = self.saved.other_meanings(&self.live);
+        let (mut names, mut unclaimed) = (BTreeSet::new(), subjects.clone());
         for topic in topics {
             let used = Vec::from_iter(subjects.iter().filter(|subject| may_use(topic, subject)));
             if !used.is_empty() {
                 used.into_iter().for_each(|subject| _ = unclaimed.remove(subject));
                 topic.configs.remove(TABLE_CONFIG);
-                names.push(topic.name.as_str());
+                names.insert(topic.name.clone());
             }
         }
         if !unclaimed.is_empty() {
@@ -137,13 +150,7 @@ impl Compared {
                 listed("subject", &Vec::from_iter(unclaimed))
             )));
         }
-        (!names.is_empty()).then(|| {
-            format!(
-                "the schemas of {}, whose ids name other schemas in this cluster. Consumers may read wrong values, and no table is \
-                 switched on",
-                listed("topic", &names)
-            )
-        })
+        Findings { lacks: Vec::from_iter(foreign_ids::line(&names)), foreign_ids: ForeignIds::new(ids, names) }
     }
 }
 

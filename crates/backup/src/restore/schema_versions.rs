@@ -52,12 +52,12 @@ impl Versions {
         };
     }
 
-    /// Returns the subjects with an id that names another schema in `other`.
-    pub(super) fn subjects_with_other_meanings(&self, other: &Versions) -> BTreeSet<&str> {
+    /// Returns the subjects with an id that names another schema in `other`, and those ids.
+    pub(super) fn other_meanings(&self, other: &Versions) -> (BTreeSet<&str>, BTreeSet<i64>) {
         let theirs = BTreeSet::from_iter(other.meanings().map(|(_, id, meaning)| (id, meaning)));
         let has_id = |id: i64| theirs.range((id, 0)..=(id, u64::MAX)).next().is_some();
         let differing = self.meanings().filter(|(_, id, meaning)| has_id(*id) && !theirs.contains(&(*id, *meaning)));
-        differing.map(|(subject, ..)| subject).collect()
+        differing.map(|(subject, id, _)| (subject, id)).collect()
     }
 
     /// Returns the subjects with a schema that `other` lacks under that subject and its id.
@@ -127,7 +127,7 @@ mod tests {
             versions
         };
         let saved = with_part(1, "price");
-        assert_eq!(saved.subjects_with_other_meanings(&with_part(2, "price")), [].into());
-        assert_eq!(saved.subjects_with_other_meanings(&with_part(2, "age")), ["whole"].into());
+        assert_eq!(saved.other_meanings(&with_part(2, "price")), ([].into(), [].into()));
+        assert_eq!(saved.other_meanings(&with_part(2, "age")), (["whole"].into(), [9].into()));
     }
 }

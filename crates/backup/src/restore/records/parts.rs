@@ -181,6 +181,7 @@ async fn produce<'a>(mut queues: Vec<(&'a Target<'a>, VecDeque<Bytes>)>) -> Resu
 
 /// The partitions for which the common request fails are written one by one, which finds their leaders.
 async fn produce_together(pieces: Vec<Piece<'_>>) -> Result<(), Error> {
+    pieces.iter().for_each(|(target, records)| target.foreign_ids.examine(&target.topic.name, records));
     let topic_data = pieces.chunk_by(|one, next| one.0.topic_id == next.0.topic_id).map(|run| {
         let data = run.iter().map(|(target, records)| {
             message!(PartitionProduceData { index: target.index, records: Some(records.clone()) })
