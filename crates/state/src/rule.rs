@@ -923,6 +923,8 @@ rules! {
         ReturningKeySchemasStopTables,
         /// Another timestamp, key or value at a table's last offset shows another history. Else the table skips its records.
         OtherRecordsShowASetBack,
+        /// A table goes on in a mirror that has lost records only if its last record has returned. Else it skips other records.
+        RecopiedRecordsAreCompared,
         /// A table with rows is rebuilt only if its topic can be read. The rows may be the last copy.
         RebuildsNeedTheTopic,
         /// A replaced table stays while the new one has a trouble, or missing or wrong rows.

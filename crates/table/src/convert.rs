@@ -7,7 +7,8 @@ use chronik_client::consumer::Aborted;
 use chronik_client::records::{Batch, BatchError, Batches, RecordStream, Streamed};
 use chronik_state::ids::Offset;
 use chronik_state::table::{
-    Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LogHistory, Position, Progress, Reading, Reason, Unread,
+    Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LastRecord, LogHistory, Position, Progress, Reading,
+    Reason, Unread,
 };
 use chronik_table_rows::{
     FileError, HEADERS_MAX, ParquetFile, Pushed, Record, RowPlace, RowWriter, Stub, Unchanged, write_deletes,
@@ -36,6 +37,7 @@ pub(crate) struct Converter {
     pub(crate) reading: Reading,
     pub(crate) delete_retention_ms: i64,
     pub(crate) is_compacted: bool,
+    pub(crate) is_mirror: bool,
     /// By partition.
     pub(crate) histories: Vec<LogHistory>,
     /// `Partition` only if the topic and the rows of the table have one partition.
@@ -168,7 +170,12 @@ impl Converter {
                     pass_compacted(self, next_offset..read.record.offset);
                     self.convert_record(partition as i32, &read)?;
                     if read.record.offset == offsets.end - 1 {
-                        self.output.last_hash = record_hash(&read);
+                        let last = last_record(&read);
+                        self.output.last_hash = last.hash;
+                        match self.is_mirror {
+                            true => self.progress.last_records.insert(partition as i32, last),
+                            false => self.progress.last_records.remove(&(partition as i32)),
+                        };
                     }
                     (next_offset, converted) = (read.record.offset.saturating_add(1).min(offsets.end), converted + 1);
                 }
@@ -276,6 +283,9 @@ impl Converter {
             None => {}
         }
         let order = order.map(|order| if has_one_row { self.progress.settle_order(order, stamp) } else { order });
+        if has_one_row && matches!(order, Some(KeyOrder::Earlier | KeyOrder::Overtaken)) {
+            self.progress.count_superseded(1);
+        }
         if has_one_row && order == Some(KeyOrder::Earlier) {
             return Ok(());
         }
@@ -335,6 +345,7 @@ impl Converter {
                 let others = keys.other_partitions(stamp.partition, key);
                 is_ambiguous = others.len() + usize::from(replaced.is_some()) > 1;
                 if has_one_row && order == KeyOrder::Later {
+                    self.progress.count_superseded(others.len());
                     for other in others {
                         let moved = keys.remove(other, Some(key));
                         output.bury(
@@ -450,6 +461,10 @@ impl Output {
 pub(crate) fn record_hash(read: &Streamed<'_>) -> u32 {
     let parts = [read.record.key, read.record.value].map(Option::unwrap_or_default);
     if read.is_cut { 0 } else { parts.into_iter().fold(0, XxHash32::oneshot) }
+}
+
+pub(crate) fn last_record(read: &Streamed<'_>) -> LastRecord {
+    LastRecord { offset: read.record.offset, timestamp_ms: read.record.timestamp_ms, hash: record_hash(read) }
 }
 
 /// Returns whether a value is JSON without a schema of its own, which the latest version of its subject types.

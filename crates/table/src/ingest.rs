@@ -24,6 +24,7 @@ use crate::error::Trouble;
 use crate::lost::Logs;
 use crate::names::FileKind;
 use crate::open::OpenTable;
+use crate::recopy::Parted;
 use crate::registry::Registry;
 use crate::set_back;
 use crate::source::{Offsets, nearest_replica};
@@ -80,6 +81,8 @@ struct Reader<'a> {
     cursors: Vec<Cursor<'a>>,
     /// The log start offsets, if they were needed since the last fetch.
     starts: Option<Offsets>,
+    /// Those of a mirror's source, once they were needed; empty if they are unknown.
+    source_ends: Option<Vec<Offset>>,
     /// The partitions that have lost records, as an operator has accepted.
     lost: Vec<usize>,
     failure: Option<String>,
@@ -100,7 +103,8 @@ impl OpenTable<'_> {
             converter.progress.guess_after_gap(converter.key_scope);
             converter.pass_deleted_starts(&self.record.head.offsets);
         }
-        let mut reader = Reader { context, topic, cursors: Vec::new(), starts: None, lost: Vec::new(), failure: None };
+        let (cursors, lost) = (Vec::new(), Vec::new());
+        let mut reader = Reader { context, topic, cursors, starts: None, source_ends: None, lost, failure: None };
         let is_resuming = self.record.phase == Phase::Resuming;
         reader.begin(&image, &mut converter.progress.positions, ends, is_resuming).await;
         let is_new = |index: &usize| self.progress.positions.get(*index).is_none_or(|at| *at == Position::UNKNOWN);
@@ -215,6 +219,7 @@ impl OpenTable<'_> {
             reading: Reading { accepted: self.record.accepted(), now_ms: now_ms() },
             delete_retention_ms: settings.compaction.delete_retention_ms,
             is_compacted: settings.compact,
+            is_mirror: topic.mirror_link().is_some(),
             histories: image.log_histories(topic, set_backs),
             key_scope: if has_partitions { scope_of_partitions(topic) } else { KeyScope::Partition },
             ends: ends.written.clone().unwrap_or_else(stable_ends),
@@ -358,10 +363,17 @@ impl<'a> Reader<'a> {
             Some((0, ..0)) if is_leader || !is_empty => {}
             // Only the leader's log can stop a table.
             _ if !is_leader => cursor.node = cursor.partition.leader,
-            Some((0, shared_end)) => {
-                converter.progress.pass_truncation(index, shared_end.min(position.offset), reading)?;
-                self.lost.push(index);
-            }
+            Some((0, shared_end)) => match self.parted(&cursor).await.rejoin(&mut converter.progress).await {
+                Ok(true) => {}
+                Ok(false) => {
+                    converter.progress.pass_truncation(index, shared_end.min(position.offset), reading)?;
+                    self.lost.push(index);
+                }
+                Err(reason) => {
+                    self.fail(index, &reason);
+                    return Ok(());
+                }
+            },
             Some((code, _)) if code == ErrorCode::OffsetOutOfRange.code() => {
                 let Some(start) = self.start_offset(index).await else { return Ok(()) };
                 if position.offset < start {
@@ -389,6 +401,16 @@ impl<'a> Reader<'a> {
             self.cursors.push(cursor);
         }
         Ok(())
+    }
+
+    async fn parted(&mut self, cursor: &Cursor<'a>) -> Parted<'a> {
+        let (context, topic, Cursor { index, partition, end, .. }) = (self.context, self.topic, cursor);
+        if self.source_ends.is_none() && topic.mirror_link().is_some() {
+            let ends = context.tables.source.source_ends(topic).await.unwrap_or_default();
+            self.source_ends = Some(ends.into_iter().map(|(end, _)| end).collect());
+        }
+        let source_end = self.source_ends.as_ref().and_then(|ends| ends.get(*index)).copied();
+        Parted { context, topic, index: *index, partition, end_offset: *end, source_end }
     }
 
     async fn start_offset(&mut self, index: usize) -> Option<Offset> {

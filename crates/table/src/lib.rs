@@ -14,7 +14,7 @@
 //! - `replaced`
 //! - `restored`
 //! - `convert`, `heartbeat`, `open`
-//! - `owner`
+//! - `owner`, `recopy`
 //! - `commit`, `compare`, `lost`, `scan`
 //! - `complete`
 //! - `ingest`, `rewrite`, `scrub`, `sweep`, `verify`
@@ -42,6 +42,7 @@ mod names;
 mod open;
 mod owner;
 mod progress;
+mod recopy;
 mod registry;
 mod replaceable;
 mod replaced;

@@ -3,7 +3,7 @@
 use chronik_iceberg::{Properties, TableMetadata};
 use chronik_runtime::ids::{format_id, parse_id};
 use chronik_state::ids::TopicId;
-use chronik_state::table::{Found, Mode, Origin, Position, Progress, RecentTimes, Runs, Unread};
+use chronik_state::table::{Found, LastRecord, Mode, Origin, Position, Progress, RecentTimes, Runs, Unread};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const PROPERTY: &str = "chronik.progress";
@@ -77,6 +77,10 @@ struct Stored {
     passed_ends: Vec<i64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     compacted_ends: Vec<i64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    last_records: Vec<(i32, i64, i64, u32)>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    superseded_records: u64,
 }
 
 /// The fields of an [`Origin`], in their order.
@@ -141,6 +145,12 @@ pub(crate) fn properties(progress: &Progress) -> Properties {
         growth: progress.growth,
         passed_ends: progress.passed_ends.clone(),
         compacted_ends: progress.compacted_ends.clone(),
+        last_records: progress
+            .last_records
+            .iter()
+            .map(|(partition, last)| (*partition, last.offset, last.timestamp_ms, last.hash))
+            .collect(),
+        superseded_records: progress.superseded_records,
         lacked_offsets: progress.lacked_offsets,
         origins: progress.origins.iter().map(store_origin).collect(),
         first_copy: progress.is_first_copy,
@@ -241,6 +251,12 @@ fn parse(json: &str) -> Option<Progress> {
         growth: stored.growth,
         passed_ends: stored.passed_ends,
         compacted_ends: stored.compacted_ends,
+        last_records: stored
+            .last_records
+            .iter()
+            .map(|&(partition, offset, timestamp_ms, hash)| (partition, LastRecord { offset, timestamp_ms, hash }))
+            .collect(),
+        superseded_records: stored.superseded_records,
         lacked_offsets: stored.lacked_offsets,
         origins: stored.origins.into_iter().map(parse_origin).collect::<Option<_>>()?,
         is_first_copy: stored.first_copy,
@@ -308,7 +324,7 @@ mod tests {
         assert!(parse(&newer).unwrap().lacks_recent_times);
         let newest = newer.replace(
             '}',
-            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"reached_key_schemas":[[[1,2],31]],"growth":[1,32],"origins":[["AgICAgICAgICAgICAgICAg","AwMDAwMDAwMDAwMDAwMDAw",[33],[34,35],[4],true]],"lacked_offsets":36,"passed_ends":[0,37]}"#,
+            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"reached_key_schemas":[[[1,2],31]],"growth":[1,32],"origins":[["AgICAgICAgICAgICAgICAg","AwMDAwMDAwMDAwMDAwMDAw",[33],[34,35],[4],true]],"lacked_offsets":36,"passed_ends":[0,37],"last_records":[[1,38,39,40]],"superseded_records":41}"#,
         );
         assert_eq!(properties(&parse(&newest).unwrap())[PROPERTY], newest);
         assert_eq!(parse(&STORED.replace("\"version\":1", "\"version\":2")), None);

@@ -18,6 +18,7 @@ use crate::context::Context;
 use crate::error::Trouble;
 use crate::inherited;
 use crate::names;
+use crate::progress;
 use crate::strangers;
 use crate::tables::address;
 
@@ -47,7 +48,8 @@ impl Replaced {
         let waits = |error: CatalogError| Trouble::Wait(error.to_string());
         let image = context.tables.handles.metadata.image();
         let topic = image.topic(name).filter(|topic| topic.id == record.head.topic_id && image.is_level_13());
-        self.doubtful_rows = topic.map_or(0, |topic| record.doubtful_rows(KeyScope::of(&topic.configs)));
+        let key_scope = topic.map(|topic| KeyScope::of(&topic.configs));
+        self.doubtful_rows = key_scope.map_or(0, |scope| record.doubtful_rows(scope));
         drop(image);
         // A rebuild is also the remedy for a table that cannot be loaded.
         if let Ok(Some(old)) = catalog.load(&address).await {
@@ -55,6 +57,9 @@ impl Replaced {
             let mapping =
                 Mapping::load(&metadata.current_schema().fields, metadata.last_column_id, property.map(String::as_str));
             self.next_mapping = mapping.ok().map(|mapping| mapping.successor());
+            if let Some((found, scope)) = progress::find(metadata).zip(key_scope) {
+                self.doubtful_rows = self.doubtful_rows.saturating_add(found.property.returning_rows(scope));
+            }
             // Version 0.13 took a reused Protobuf number for a rename, and the rebuild is the remedy for that.
             let flaws = record.head.totals.flaws;
             if flaws.has_old_rows || (flaws.mixed_columns > 0 && record.acknowledged_sequence > 0) {

@@ -149,7 +149,7 @@ impl Source {
     }
 
     /// Returns the end of each partition at the source of a mirror, with the age of that answer; `None` if one is silent.
-    async fn source_ends(&self, topic: &Topic) -> Option<Vec<(Offset, u64)>> {
+    pub(crate) async fn source_ends(&self, topic: &Topic) -> Option<Vec<(Offset, u64)>> {
         let leaders =
             BTreeSet::from_iter(topic.partitions.values().map(|partition| partition.leader).filter(|id| *id >= 0));
         let reports = join_all(leaders.into_iter().map(|leader| self.link_report(leader))).await;

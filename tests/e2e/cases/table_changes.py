@@ -377,6 +377,21 @@ def a_rebuild_reports_the_stale_rows_whose_proof_is_deleted(cx):
     equal((tables.until_complete(node, topic)["guessed_rows"], table_problems(cx)), (0, []))
 
 
+@case(**OWN)
+def a_rebuild_with_the_scope_auto_reports_a_key_that_the_scope_topic_had_deleted(cx):
+    node, topic = cx.broker, cx.topic(2, MOVING)
+    send(cx, topic, [(b"deleted", "old"), (b"kept", "old")], partition=0, timestamp=1000)
+    tables.until(node, topic, behind_offsets=0, rows=2)
+    send(cx, topic, [(b"deleted", None)], partition=1, timestamp=2000)
+    tables.until(node, topic, behind_offsets=0, rows=1)
+    configure(node, topic, {"chronik.table.key.scope": "auto"})
+    for deleted in cx.admin().delete_records([TopicPartition(topic, 1, 1)]).values():
+        deleted.result(WAIT_S)
+    rebuild(cx, topic)
+    tables.until(node, topic, state="running", behind_offsets=0, rows=2)
+    equal(table_problems(cx), [f"{topic} has rows whose order is a guess (up to 1)"])
+
+
 @breadth
 @case(**OWN)
 def a_new_writer_orders_moved_keys_or_counts_their_rows(cx):

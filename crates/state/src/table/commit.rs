@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::key_schemas::KEY_SCHEMAS_MAX;
-use super::{Cause, Mode, Origin, Phase, Position, Reading, RecentTimes, Runs, Table, Unread};
+use super::{Cause, LastRecord, Mode, Origin, Phase, Position, Reading, RecentTimes, Runs, Table, Unread};
 use crate::ids::{LeaderEpoch, Offset, TimestampMs, TopicId};
 use crate::rule::{Rule, upheld};
 
@@ -77,6 +77,10 @@ pub struct Progress {
     pub passed_ends: Vec<Offset>,
     /// By partition, in an append table: the end of the last offsets that compaction had left without records.
     pub compacted_ends: Vec<Offset>,
+    /// By partition, in a mirror.
+    pub last_records: BTreeMap<i32, LastRecord>,
+    /// With the key scope `topic`: the records that one in another partition has replaced or deleted. Compaction never removes them.
+    pub superseded_records: u64,
     /// The last topics of the table, with the present one; empty while that is its first, and was not restored.
     pub origins: Vec<Origin>,
     /// The table has all records that were committed before this time. Until it first has, the time of its creation.
@@ -118,7 +122,7 @@ pub enum Stop {
         "partition {partition} has lost its records from offset {offset} on, and the table has rows of them. \
          If this cluster runs on a copy of another's data, first give it another `tables.url`. \
          `table resume` keeps these rows, and an upsert table their updates and deletions. It adds the records that get these \
-         offsets next, so an append table of a mirror would have them twice. `table rebuild` writes a new table"
+         offsets next, also those that the link of a mirror copies again. `table rebuild` writes a new table"
     )]
     Truncated { partition: usize, offset: Offset },
     #[error(
@@ -203,6 +207,8 @@ impl Found {
                     unclean_epochs,
                     runs,
                     reached_key_schemas: BTreeMap::new(),
+                    last_records: BTreeMap::new(),
+                    superseded_records: 0,
                     ..progress
                 })
             }

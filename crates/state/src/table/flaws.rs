@@ -99,6 +99,16 @@ impl Progress {
         (self.has_guessed_order, self.guessed_rows) = (true, open_rows.saturating_add(rows));
     }
 
+    /// Counts records whose key has a later record in another partition.
+    pub fn count_superseded(&mut self, records: usize) {
+        self.superseded_records = self.superseded_records.saturating_add(records as u64);
+    }
+
+    /// Returns the rows that a rebuild may bring back although the scope `topic` has removed them. With `auto`, their tombstones expire.
+    pub fn returning_rows(&self, key_scope: KeyScope) -> u64 {
+        if key_scope == KeyScope::Auto { self.superseded_records } else { 0 }
+    }
+
     /// Returns the flaws for the metadata, without those of the columns.
     pub fn flaws(&self) -> Flaws {
         Flaws {

@@ -11,6 +11,7 @@
 //! `reason` has the kinds of a trouble and the causes that `table resume` lets pass, and `rebuild` keeps replaced rows.
 //! `losses` finds the places at which a log may lack records, and `inherited` keeps the files of a clone's original.
 //! `key_schemas` stops a table whose keys change their bytes. `restored` and `origins` move a table to a restored topic.
+//! `recopy` lets the table of a mirror wait for the records that its link copies again.
 
 mod commit;
 mod configs;
@@ -27,6 +28,7 @@ mod placeholders;
 mod position;
 mod reason;
 mod rebuild;
+mod recopy;
 mod record;
 mod restored;
 #[cfg(test)]
@@ -54,6 +56,7 @@ pub use placeholders::{Borrowed, Doubt, Unread};
 pub use position::{Gap, Position, Reading};
 pub use reason::{Accepted, Cause, Kind, Reason};
 pub use rebuild::{Probation, is_written_since};
+pub use recopy::{LastRecord, PartedLog, Recopy};
 pub(crate) use record::UNCHECKED;
 pub use record::{Command, Head, Phase, Report, Table, TableRecord, Tables, Totals};
 pub use topic_changes::{LACKS_DELETED_TOPIC, TopicEnds};

@@ -519,6 +519,34 @@ fn a_loss_without_a_gap_stops_a_table() {
 }
 
 #[test]
+fn the_table_of_a_mirror_goes_on_only_after_its_last_record_has_returned() {
+    let last = LastRecord { offset: 3, timestamp_ms: 7, hash: 9 };
+    let positions = vec![Position::first(0, 0).moved_to(5, 1)];
+    let progress = Progress { positions, last_records: [(0, last)].into(), ..Progress::default() };
+    let short = PartedLog { leader_epoch: 2, end_offset: 4, is_mirror: true, source_end: None };
+    for (log, step) in [
+        (short, Recopy::Await),
+        (PartedLog { source_end: Some(5), ..short }, Recopy::Await),
+        (PartedLog { source_end: Some(4), ..short }, Recopy::Truncated),
+        (PartedLog { is_mirror: false, ..short }, Recopy::Truncated),
+        (PartedLog { is_mirror: false, end_offset: 5, ..short }, Recopy::Compare(last)),
+    ] {
+        assert_eq!(progress.recopy(0, log), step, "{log:?}");
+    }
+    assert_eq!(Progress { last_records: [].into(), ..progress.clone() }.recopy(0, short), Recopy::Truncated);
+    let same_epoch = PartedLog { leader_epoch: 1, ..short };
+    needs(Rule::RecopiedRecordsAreCompared, || progress.recopy(0, same_epoch) == Recopy::Truncated);
+    for other in
+        [LastRecord { offset: 4, ..last }, LastRecord { timestamp_ms: 8, ..last }, LastRecord { hash: 8, ..last }]
+    {
+        needs(Rule::RecopiedRecordsAreCompared, || !progress.clone().pass_recopy(0, other, 2));
+    }
+    let mut continued = progress.clone();
+    assert!(continued.pass_recopy(0, last, 2));
+    assert_eq!(continued.positions, [Position { epoch: 2, ..progress.positions[0] }]);
+}
+
+#[test]
 fn a_copy_trusts_neither_its_records_nor_its_right_to_delete() {
     needs(Rule::CopiesAppendOtherRecords, || is_appended_by_copy(3, 3) && !is_appended_by_copy(2, 3));
     let (ended, now_ms) = (FileHold { since_ms: 0 }, 10 * HOLD_MS);
