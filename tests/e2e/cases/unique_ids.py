@@ -125,6 +125,7 @@ def a_restore_finds_foreign_ids_in_topics_without_a_subject(cx):
         "in.value": {"value": framed(schema_id)},
         "in.key": {"key": framed(schema_id), "value": b"text"},
         "in.header": {"value": b"\0", "headers": [("__value_schema_id", framed(schema_id, b""))]},
+        "in.short": {"value": framed(schema_id, b"123")},
         "in.number": {"key": framed(schema_id, b"123"), "value": b"text"},
     }.items():
         producer.produce(cx.topic(name=name, configs={"chronik.table": "append"}), **record)
@@ -134,9 +135,54 @@ def a_restore_finds_foreign_ids_in_topics_without_a_subject(cx):
     eventually(lambda: register(cx.broker, "users") == schema_id, "a new registry counts from 1")
     for prefix, source in sources.items():
         [line] = journal.backups("restore", "in.*", "--prefix", prefix, *source, code=commands.INCOMPLETE)["lacks"]
-        for name, is_foreign in ("value", True), ("key", True), ("header", True), ("number", False):
+        for name, is_foreign in ("value", True), ("key", True), ("header", True), ("short", True), ("number", False):
             topic = f"{prefix}in.{name}"
             equal((f"`{topic}`" in line, config_values(cx, "topic", topic).get("chronik.table") != "append"), (is_foreign, is_foreign), line)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_continued_restore_finds_foreign_ids_that_its_first_run_has_copied(cx):
+    def write(topic, *values):
+        producer = cx.producer()
+        for value in values:
+            producer.produce(topic, value)
+        equal(producer.flush(60), 0)
+
+    journal = Journal(cx, Directory(cx))
+    keys = cx.broker.tables.pop("backup")
+    journal.start()
+    schema_id = Registry(cx.broker).register("orders-value", avro("Order", "a"))
+    write(cx.topic(name="in.base"), framed(schema_id))
+    cx.broker.stop()
+    cx.broker.tables["backup"] = keys
+    journal.start().wait()
+    # A restore writes the records of the journal once it has collected 16 MiB.
+    write(cx.topic(name="in.journal"), framed(schema_id), *[b"x" * 900_000] * 20)
+    journal.wait()
+    write("in.base", b"unique value")
+    restore = ("restore", "in.*", "--prefix", "old.", "--until", journal.wait())
+    commands.run(cx, "topic", "delete", TOPIC, "--yes")
+    eventually(lambda: register(cx.broker, "users") == schema_id, "a new registry counts from 1")
+    [(key, part)] = [(key, part) for key in journal.keys() if b"unique value" in (part := journal.store.read(key))]
+    journal.store.write(key, part.replace(b"unique value", b"broken value"))
+    assert "stay closed" in journal.backups.run(*restore, code=None).error
+    journal.store.write(key, part)
+    [line] = journal.backups(*restore, code=commands.INCOMPLETE)["lacks"]
+    assert "`old.in.base`, `old.in.journal`" in line, line
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_restore_tells_the_contexts_of_an_id_apart(cx):
+    backups, registry, producer = Backups(cx, Directory(cx)), Registry(cx.broker), cx.producer()
+    for name, subject in ("users", "users-value"), ("orders", ":.eu:orders-value"):
+        equal(registry.register(subject, avro(name.title(), "a")), 1)
+        producer.produce(cx.topic(name=name, configs={"chronik.table": "append"}), framed(1))
+    equal(producer.flush(60), 0)
+    backups("create")
+    commands.run(cx, "topic", "delete", TOPIC, "--yes")
+    eventually(lambda: registry.register("users-value", avro("Users", "a")) == 1, "a new registry counts from 1")
+    backups("restore", "users", "--prefix", "old.")
+    assert "`old.orders`" in backups("restore", "orders", "--prefix", "old.", "--dry-run", code=commands.INCOMPLETE)["lacks"][0]
 
 
 @case(fresh=True, only_chronik=True)

@@ -1,8 +1,9 @@
 //! Finds the restored records whose schema id names another schema in this cluster. A topic may use the subject of any other, so only
 //! its records tell.
 
-use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use chronik_client::Cluster;
 use chronik_client::records::{Batches, Record, RecordStream};
@@ -22,40 +23,60 @@ const LONG_BYTES: usize = 8;
 #[derive(Default)]
 pub(super) struct ForeignIds {
     ids: BTreeSet<i64>,
-    /// The topics that the plan has named for their subjects.
-    reported: BTreeSet<String>,
+    /// By name. The plan has reported the other topics for their subjects.
+    suspects: BTreeMap<String, Suspect>,
     found: Mutex<BTreeSet<String>>,
 }
 
+/// A topic whose records are examined.
+pub(super) struct Suspect {
+    /// The foreign ids that its own subjects have in another context, in which they have kept their meaning.
+    pub(super) own_ids: BTreeSet<i64>,
+    /// A table takes a value that begins like an id for one, whatever its length.
+    pub(super) has_table: bool,
+}
+
 impl ForeignIds {
-    pub(super) fn new(ids: BTreeSet<i64>, reported: BTreeSet<String>) -> ForeignIds {
-        ForeignIds { ids, reported, found: Mutex::default() }
+    pub(super) fn new(ids: BTreeSet<i64>, suspects: BTreeMap<String, Suspect>) -> ForeignIds {
+        ForeignIds { ids, suspects, found: Mutex::default() }
     }
 
-    /// Reads the `records` of a Produce request. Without such ids, as in most restores, it does nothing.
+    /// Returns whether more records of a topic have to be examined. In most restores there is no foreign id.
+    pub(super) fn is_open(&self, topic: &str) -> bool {
+        !self.ids.is_empty() && self.suspects.contains_key(topic) && !self.found().contains(topic)
+    }
+
+    /// Reads the `records` of a Produce request.
     pub(super) fn examine(&self, topic: &str, records: &[u8]) {
-        if self.ids.is_empty() || self.reported.contains(topic) {
-            return;
-        }
-        let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
-        if !found.contains(topic) && self.are_in(records.strip_prefix(RESTORE_PREFIX).unwrap_or(records)) {
-            found.insert(topic.to_owned());
+        self.examine_saved(topic, records.strip_prefix(RESTORE_PREFIX).unwrap_or(records), 0..i64::MAX);
+    }
+
+    /// Reads the saved batches that an earlier run has restored at `offsets`. Those of aborted transactions count too.
+    pub(super) fn examine_saved(&self, topic: &str, batches: &[u8], offsets: Range<i64>) {
+        if self.is_open(topic) && self.are_in(&self.suspects[topic], batches, offsets) {
+            self.found().insert(topic.to_owned());
         }
     }
 
     /// Switches off the tables of the found topics, and returns a line for these. Call it before they open.
     pub(super) async fn guard(&self, cluster: &Cluster) -> Result<Option<String>, Error> {
-        let found = self.found.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let found = self.found().clone();
         let changes = Vec::from_iter(found.iter().map(|name| (name.as_str(), vec![(TABLE_CONFIG, None)])));
         configs::alter(cluster, configs::TOPIC, &changes).await?;
         Ok(line(&found))
     }
 
-    fn are_in(&self, batches: &[u8]) -> bool {
-        let streams = Batches::new(batches).map_while(Result::ok).filter(|batch| !batch.is_control());
+    fn found(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.found.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn are_in(&self, topic: &Suspect, batches: &[u8], offsets: Range<i64>) -> bool {
+        let is_foreign = |id: i64| self.ids.contains(&id) && !topic.own_ids.contains(&id);
+        let batches = Batches::new(batches).map_while(Result::ok);
+        let streams = batches.filter(|batch| !batch.is_control() && batch.base_offset() < offsets.end);
         streams.filter_map(|batch| RecordStream::new(batch, RECORD_BYTES_MAX, HEADERS_MAX).ok()).any(|mut records| {
             while let Ok(Some(read)) = records.next_record() {
-                if ids_of(&read.record).any(|id| self.ids.contains(&id)) {
+                if offsets.contains(&read.record.offset) && ids_of(&read.record, topic.has_table).any(is_foreign) {
                     return true;
                 }
             }
@@ -76,10 +97,11 @@ pub(super) fn line(topics: &BTreeSet<String>) -> Option<String> {
 }
 
 /// Returns the ids in Confluent's wire format.
-fn ids_of(record: &Record<'_>) -> impl Iterator<Item = i64> {
+fn ids_of(record: &Record<'_>, has_table: bool) -> impl Iterator<Item = i64> {
     let headers =
         record.headers.iter().filter(|header| matches!(header.key, b"__key_schema_id" | b"__value_schema_id"));
-    let parts = [record.key, record.value].into_iter().flatten().filter(|bytes| bytes.len() != LONG_BYTES);
+    let key = record.key.filter(|key| key.len() != LONG_BYTES);
+    let parts = key.into_iter().chain(record.value.filter(|value| has_table || value.len() != LONG_BYTES));
     parts.chain(headers.filter_map(|header| header.value)).filter_map(|bytes| match *bytes {
         [0, a, b, c, d, ..] => Some(i32::from_be_bytes([a, b, c, d]).into()),
         _ => None,

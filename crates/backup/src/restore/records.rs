@@ -112,6 +112,22 @@ impl Target<'_> {
         self.saved.chunks.iter().filter(|chunk| chunk.end_offset.min(self.saved.end_offset) > self.first_offset)
     }
 
+    /// Looks for foreign schema IDs in those of the `batches` that an earlier run has written. It did not keep its findings.
+    fn examine_earlier(&self, batches: &[u8]) {
+        self.foreign_ids.examine_saved(&self.topic.name, batches, self.saved.start_offset..self.first_offset);
+    }
+
+    async fn examine_earlier_chunks(&self, repository: &Repository, tail: &Tail, budget: &Budget) -> Result<(), Error> {
+        let is_wanted =
+            |chunk: &&Chunk| chunk.start_offset < self.first_offset && self.foreign_ids.is_open(&self.topic.name);
+        for chunk in self.saved.chunks.iter().filter(is_wanted) {
+            let _memory = budget.for_chunk(chunk.size_bytes).await;
+            let key = chunk.key(tail.chunk_id(self.topic), self.index);
+            self.examine_earlier(&repository.read_chunk(&key, chunk).await?);
+        }
+        Ok(())
+    }
+
     /// Downloads each chunk while the one before it is written. Also returns the timestamps of the oldest and the newest batch.
     async fn fill(
         &self,
@@ -120,6 +136,7 @@ impl Target<'_> {
         budget: &Budget,
         progress: &Progress,
     ) -> Result<(&Self, Replay, i64, Option<i64>), Error> {
+        Box::pin(self.examine_earlier_chunks(repository, tail, budget)).await?;
         let mut replay = Replay::new(self.saved, self.saved.end_offset, self.first_offset);
         tail.logs.get(&self.key()).into_iter().for_each(|log| replay.add_markers(&log.markers));
         let (mut requests, mut oldest_ms) = (Vec::new(), i64::MAX);

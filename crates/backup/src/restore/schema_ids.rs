@@ -1,6 +1,6 @@
 //! Compares the saved schema registry with the one that the cluster keeps. A restore cannot write to that one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use chronik_tier::backup::{BackupError, Repository, Topic};
 use chronik_units::text::{harmless, listed};
 use tokio::time::timeout;
 
-use super::foreign_ids::{self, ForeignIds};
+use super::foreign_ids::{self, ForeignIds, Suspect};
 use super::schema_versions::Versions;
 use super::tail::Tail;
 use crate::chain::Chain;
@@ -134,10 +134,15 @@ impl Compared {
     /// See [`guard_other_meanings`]. It warns of the subjects that no topic is known to use.
     fn guard(&self, topics: &mut [Topic], observer: &dyn Observer) -> Findings {
         let (subjects, ids) = self.saved.other_meanings(&self.live);
-        let (mut names, mut unclaimed) = (BTreeSet::new(), subjects.clone());
+        let (mut names, mut unclaimed, mut suspects) = (BTreeSet::new(), subjects.clone(), BTreeMap::new());
+        let kept =
+            Vec::from_iter(self.saved.ids().filter(|(subject, id)| ids.contains(id) && !subjects.contains(subject)));
         for topic in topics {
             let used = Vec::from_iter(subjects.iter().filter(|subject| may_use(topic, subject)));
-            if !used.is_empty() {
+            if used.is_empty() {
+                let own_ids = kept.iter().filter(|(subject, _)| is_own(topic, subject)).map(|(_, id)| *id).collect();
+                suspects.insert(topic.name.clone(), Suspect { own_ids, has_table: has_table(topic) });
+            } else {
                 used.into_iter().for_each(|subject| _ = unclaimed.remove(subject));
                 topic.configs.remove(TABLE_CONFIG);
                 names.insert(topic.name.clone());
@@ -150,20 +155,26 @@ impl Compared {
                 listed("subject", &Vec::from_iter(unclaimed))
             )));
         }
-        Findings { lacks: Vec::from_iter(foreign_ids::line(&names)), foreign_ids: ForeignIds::new(ids, names) }
+        Findings { lacks: Vec::from_iter(foreign_ids::line(&names)), foreign_ids: ForeignIds::new(ids, suspects) }
     }
 }
 
-/// The name of a record has no hyphen, so `TOPIC-eu-value` belongs to another topic. A subject that is only such a name may type any table.
+/// A subject that is only the name of a record may type any table.
 fn may_use(topic: &Topic, subject: &str) -> bool {
+    let is_record_name = !subject.contains(['-', '/']) && !subject.ends_with(".proto") && !subject.ends_with(".json");
+    is_own(topic, subject) || (is_record_name && has_table(topic))
+}
+
+/// The name of a record has no hyphen, so `TOPIC-eu-value` belongs to another topic. A table looks in all contexts.
+fn is_own(topic: &Topic, subject: &str) -> bool {
     let config = |name: &str| topic.configs.get(name).map_or("", String::as_str);
-    let is_record_name = !subject.contains('/') && !subject.ends_with(".proto") && !subject.ends_with(".json");
-    let is_listed = subjects(config(SUBJECTS_CONFIG)).any(|listed| listed == subject);
-    is_listed
-        || match subject.rsplit_once('-') {
-            Some((name, _)) => config(RESTORE_CONFIG).split(' ').next() == Some(name),
-            None => is_record_name && !matches!(config(TABLE_CONFIG), "" | "none"),
-        }
+    let plain = subject.strip_prefix(":.").and_then(|rest| rest.split_once(':')).map_or(subject, |(_, plain)| plain);
+    subjects(config(SUBJECTS_CONFIG)).any(|listed| listed == subject)
+        || plain.rsplit_once('-').is_some_and(|(name, _)| config(RESTORE_CONFIG).split(' ').next() == Some(name))
+}
+
+fn has_table(topic: &Topic) -> bool {
+    topic.configs.get(TABLE_CONFIG).is_some_and(|mode| mode != "none")
 }
 
 fn guard_all(topics: &mut [Topic], error: &Error) -> Option<String> {

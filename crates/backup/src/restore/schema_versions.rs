@@ -52,6 +52,11 @@ impl Versions {
         };
     }
 
+    /// Returns the subject and the id of each version.
+    pub(super) fn ids(&self) -> impl Iterator<Item = (&str, i64)> {
+        self.by_key.values().map(|schema| (schema.subject.as_str(), schema.id))
+    }
+
     /// Returns the subjects with an id that names another schema in `other`, and those ids.
     pub(super) fn other_meanings(&self, other: &Versions) -> (BTreeSet<&str>, BTreeSet<i64>) {
         let theirs = BTreeSet::from_iter(other.meanings().map(|(_, id, meaning)| (id, meaning)));

@@ -121,6 +121,7 @@ fn collect(
     for slice in slices(part).ok_or_else(|| BackupError::damaged(&place.key, "it ends inside a slice"))? {
         let topic_id = tail.new_ids.get(&slice.topic_id).copied().unwrap_or(slice.topic_id);
         let Some(log) = logs.get_mut(&(topic_id, slice.partition)) else { continue };
+        log.target.examine_earlier(slice.batches);
         for batch in batches(slice.batches) {
             let batch = batch.map_err(|error| BackupError::damaged(&place.key, error))?;
             log.newest_ms = log.newest_ms.max(Some(batch.max_timestamp()));
