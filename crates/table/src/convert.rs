@@ -163,19 +163,22 @@ impl Converter {
                 converter.pass_removed(partition, compacted.end, high_watermark);
             }
         };
+        if !self.is_mirror {
+            self.progress.last_records.remove(&(partition as i32));
+        }
+        let mut unread = batch.record_count();
         while next_offset < offsets.end && !self.is_full() {
+            unread = unread.saturating_sub(1);
             match records.next_record() {
                 Ok(Some(read)) if read.record.offset < offsets.start => {}
                 Ok(Some(read)) => {
                     pass_compacted(self, next_offset..read.record.offset);
                     self.convert_record(partition as i32, &read)?;
                     if read.record.offset == offsets.end - 1 {
-                        let last = last_record(&read);
-                        self.output.last_hash = last.hash;
-                        match self.is_mirror {
-                            true => self.progress.last_records.insert(partition as i32, last),
-                            false => self.progress.last_records.remove(&(partition as i32)),
-                        };
+                        self.output.last_hash = record_hash(&read);
+                    }
+                    if self.is_mirror && (unread == 0 || self.is_full()) {
+                        self.progress.last_records.insert(partition as i32, last_record(&read));
                     }
                     (next_offset, converted) = (read.record.offset.saturating_add(1).min(offsets.end), converted + 1);
                 }

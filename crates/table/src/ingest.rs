@@ -9,7 +9,7 @@ use chronik_client::{OffsetQuery, code_text};
 use chronik_iceberg::Content;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::ids::random_u32;
-use chronik_state::ids::{BrokerId, Offset, TimestampMs};
+use chronik_state::ids::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use chronik_state::metadata::{Image, Partition, Topic};
 use chronik_state::table::{Gap, KeyScope, Mode, Phase, Position, Reading, Report, SetBack};
 use chronik_table_rows::{Options, RowWriter};
@@ -89,8 +89,9 @@ struct Reader<'a> {
 }
 
 impl OpenTable<'_> {
-    /// Reads towards `ends` until the output is full or the turn is over, and commits.
-    pub(crate) async fn ingest(&mut self, ends: &Ends) -> Result<Ingested, Trouble> {
+    /// Reads towards `ends` until the output is full or the turn is over, and commits. `may_have_lost`: the logs may have lost
+    /// records since the last turn without a trouble.
+    pub(crate) async fn ingest(&mut self, ends: &Ends, may_have_lost: bool) -> Result<Ingested, Trouble> {
         let (context, image) = (self.context, self.context.tables.handles.metadata.image());
         let topic = image
             .topic_by_id(self.progress.topic_id)
@@ -106,7 +107,9 @@ impl OpenTable<'_> {
         let (cursors, lost) = (Vec::new(), Vec::new());
         let mut reader = Reader { context, topic, cursors, starts: None, source_ends: None, lost, failure: None };
         let is_resuming = self.record.phase == Phase::Resuming;
-        reader.begin(&image, &mut converter.progress.positions, ends, is_resuming).await;
+        let is_asked =
+            |index: usize, epoch| is_resuming || (may_have_lost && self.progress.may_be_recopied(index, epoch));
+        reader.begin(&image, &mut converter.progress.positions, ends, is_asked).await;
         let is_new = |index: &usize| self.progress.positions.get(*index).is_none_or(|at| *at == Position::UNKNOWN);
         for index in (0..converter.progress.positions.len()).filter(is_new) {
             converter.progress.pass_to_start(index, converter.progress.positions[index].offset);
@@ -277,8 +280,15 @@ fn scope_of_partitions(topic: &Topic) -> KeyScope {
 }
 
 impl<'a> Reader<'a> {
-    /// Gives new partitions their first position, and each partition with new records a cursor. A resuming table compares all logs.
-    async fn begin(&mut self, image: &Image, positions: &mut [Position], ends: &Ends, is_resuming: bool) {
+    /// Gives new partitions their first position, and each partition with new records a cursor. `is_asked` takes the
+    /// index and the leader epoch of a partition without any, and tells whether its log is compared.
+    async fn begin(
+        &mut self,
+        image: &Image,
+        positions: &mut [Position],
+        ends: &Ends,
+        is_asked: impl Fn(usize, LeaderEpoch) -> bool,
+    ) {
         for (index, (partition, end)) in self.topic.partitions.values().zip(&ends.offsets).enumerate() {
             let Ok(&end) = end.as_ref().inspect_err(|reason| self.fail(index, reason)) else { continue };
             if positions[index] == Position::UNKNOWN {
@@ -286,7 +296,7 @@ impl<'a> Reader<'a> {
                 positions[index] = Position::first(start, end);
             }
             positions[index] = positions[index].with_end(end);
-            if positions[index].offset != end || is_resuming {
+            if positions[index].offset != end || is_asked(index, partition.leader_epoch) {
                 let nearest = nearest_replica(image, partition, self.context.tables.handles.config.node_id);
                 let node = if positions[index].offset < end { nearest } else { partition.leader };
                 self.cursors.push(Cursor { index, partition, end, node });

@@ -1,7 +1,7 @@
 //! Finds out whether a link has copied the records again that its mirror had lost, as by a restore. The rule is [`Recopy`].
 
-use chronik_client::code_text;
 use chronik_client::records::{Batches, RecordStream};
+use chronik_client::{OffsetQuery, code_text};
 use chronik_state::ids::{LeaderEpoch, Offset};
 use chronik_state::metadata::{Partition, Topic};
 use chronik_state::table::{LastRecord, PartedLog, Progress, Recopy};
@@ -41,6 +41,12 @@ impl Parted<'_> {
         }
     }
 
+    /// Otherwise an offset that is out of range lies beyond a log that has become shorter since its end was asked for.
+    async fn is_deleted(&self, offset: Offset) -> bool {
+        let starts = self.context.tables.source.offsets(self.topic, OffsetQuery::EARLIEST).await;
+        matches!(starts.get(self.index), Some(Ok(start)) if *start > offset)
+    }
+
     /// Returns the last record from `start` up to `end`, and the leader epoch of the offset before `end`.
     async fn last_before(&self, mut start: Offset, end: Offset) -> Result<Option<(LastRecord, LeaderEpoch)>, String> {
         let (source, budget, mut found) = (&self.context.tables.source, self.context.budget, None);
@@ -57,7 +63,7 @@ impl Parted<'_> {
             let answer = answers.remove(&self.index).ok_or("its leader does not answer")?;
             match answer.error_code {
                 0 => {}
-                code if code == ErrorCode::OffsetOutOfRange.code() => return Ok(None),
+                code if code == ErrorCode::OffsetOutOfRange.code() && self.is_deleted(start).await => return Ok(None),
                 code => return Err(code_text(code, None)),
             }
             for batch in Batches::new(answer.records.as_deref().unwrap_or_default()) {

@@ -49,16 +49,20 @@ impl Replaced {
         let image = context.tables.handles.metadata.image();
         let topic = image.topic(name).filter(|topic| topic.id == record.head.topic_id && image.is_level_13());
         let key_scope = topic.map(|topic| KeyScope::of(&topic.configs));
-        self.doubtful_rows = key_scope.map_or(0, |scope| record.doubtful_rows(scope));
+        let mut doubtful_rows = key_scope.map_or(0, |scope| record.doubtful_rows(scope));
         drop(image);
-        // A rebuild is also the remedy for a table that cannot be loaded.
-        if let Ok(Some(old)) = catalog.load(&address).await {
+        let old = match catalog.load(&address).await {
+            // A rebuild is also the remedy for such a table.
+            Err(CatalogError::Invalid(_) | CatalogError::Damaged(_)) => None,
+            loaded => loaded.map_err(waits)?,
+        };
+        if let Some(old) = old {
             let (metadata, property) = (&old.metadata, old.metadata.properties.get(MAPPING_PROPERTY));
             let mapping =
                 Mapping::load(&metadata.current_schema().fields, metadata.last_column_id, property.map(String::as_str));
             self.next_mapping = mapping.ok().map(|mapping| mapping.successor());
             if let Some((found, scope)) = progress::find(metadata).zip(key_scope) {
-                self.doubtful_rows = self.doubtful_rows.saturating_add(found.property.returning_rows(scope));
+                doubtful_rows = doubtful_rows.saturating_add(found.property.returning_rows(scope));
             }
             // Version 0.13 took a reused Protobuf number for a rename, and the rebuild is the remedy for that.
             let flaws = record.head.totals.flaws;
@@ -66,6 +70,8 @@ impl Replaced {
                 self.next_mapping.iter_mut().for_each(Mapping::forget_inherited_renames);
             }
         }
+        // After an earlier attempt, an external catalog no longer has the table.
+        self.doubtful_rows = self.doubtful_rows.max(doubtful_rows);
         if catalog.may_be_renamed(&address).await.map_err(waits)? {
             // An earlier attempt may have left a mark.
             self.next_id = None;

@@ -460,7 +460,7 @@ impl Writer {
             table.publish().await?;
         }
         let missed_before = table.progress.missed_offsets;
-        let mut ingested = table.ingest(ends).await?;
+        let mut ingested = table.ingest(ends, !self.is_published).await?;
         if table.progress.sequence > loaded_sequence {
             context.moved_tables.borrow_mut().remove(&record.id);
         }

@@ -66,14 +66,24 @@ def it_stops_when_the_mirror_is_opened_without_them(cx):
     equal(rows(west, topic), [(0, "saved"), (1, "later"), (1, "own")])
 
 
-@case(**OWN)
-def it_stops_when_the_source_has_other_records_at_their_offsets(cx):
+def replace_at_the_source(cx, count):
     east, west, topic, source_backups = restore_behind_its_table(cx)
     destroy(east, east.members)
     east.forget_clients()
     east.start()
     source_backups("restore")
-    east.write(topic, "other", "other", "other")
+    east.write(topic, *["other"] * count)
     west.restart()
     assert "has lost its records from offset 1" in tables.until(west.broker, topic, state="stopped")["reason"]
     equal(rows(west, topic), [(0, "saved"), (1, "later")])
+
+
+@breadth
+@case(**OWN)
+def it_stops_when_the_source_has_other_records_at_their_offsets(cx):
+    replace_at_the_source(cx, 3)
+
+
+@case(**OWN)
+def it_stops_when_the_other_records_end_at_its_position(cx):
+    replace_at_the_source(cx, 2)

@@ -42,6 +42,13 @@ pub enum Recopy {
 }
 
 impl Progress {
+    /// Returns whether the leader has to be asked although its log ends at the table's position. The link may have filled it again.
+    pub fn may_be_recopied(&self, partition: usize, leader_epoch: LeaderEpoch) -> bool {
+        self.last_records.contains_key(&(partition as i32))
+            && self.positions.get(partition).is_some_and(|position| position.epoch < leader_epoch)
+            && upheld(Rule::RecopiedRecordsAreCompared)
+    }
+
     pub fn recopy(&self, partition: usize, log: PartedLog) -> Recopy {
         let Position { offset, epoch, .. } = self.positions[partition];
         let Some(last) = self.last_records.get(&(partition as i32)).filter(|last| last.offset < offset) else {

@@ -541,8 +541,9 @@ fn the_table_of_a_mirror_goes_on_only_after_its_last_record_has_returned() {
     {
         needs(Rule::RecopiedRecordsAreCompared, || !progress.clone().pass_recopy(0, other, 2));
     }
+    needs(Rule::RecopiedRecordsAreCompared, || progress.may_be_recopied(0, 2));
     let mut continued = progress.clone();
-    assert!(continued.pass_recopy(0, last, 2));
+    assert!(continued.pass_recopy(0, last, 2) && !continued.may_be_recopied(0, 2));
     assert_eq!(continued.positions, [Position { epoch: 2, ..progress.positions[0] }]);
 }
 
