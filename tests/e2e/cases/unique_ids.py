@@ -152,7 +152,7 @@ def a_continued_restore_finds_foreign_ids_that_its_first_run_has_copied(cx):
     keys = cx.broker.tables.pop("backup")
     journal.start()
     schema_id = Registry(cx.broker).register("orders-value", avro("Order", "a"))
-    write(cx.topic(name="in.base"), framed(schema_id))
+    write(cx.topic(name="in.base", configs={"chronik.table": "append"}), framed(schema_id))
     cx.broker.stop()
     cx.broker.tables["backup"] = keys
     journal.start().wait()
@@ -163,26 +163,64 @@ def a_continued_restore_finds_foreign_ids_that_its_first_run_has_copied(cx):
     restore = ("restore", "in.*", "--prefix", "old.", "--until", journal.wait())
     commands.run(cx, "topic", "delete", TOPIC, "--yes")
     eventually(lambda: register(cx.broker, "users") == schema_id, "a new registry counts from 1")
-    [(key, part)] = [(key, part) for key in journal.keys() if b"unique value" in (part := journal.store.read(key))]
+    objects = [(key, journal.store.read(key)) for key in journal.keys() + journal.store.keys("backups/data/")]
+    [(key, part)] = [(key, part) for key, part in objects if b"unique value" in part]
     journal.store.write(key, part.replace(b"unique value", b"broken value"))
     assert "stay closed" in journal.backups.run(*restore, code=None).error
+    assert config_values(cx, "topic", "old.in.base").get("chronik.table") != "append", "an operator may open the topic"
     journal.store.write(key, part)
     [line] = journal.backups(*restore, code=commands.INCOMPLETE)["lacks"]
     assert "`old.in.base`, `old.in.journal`" in line, line
 
 
-@case(fresh=True, only_chronik=True, timeout_s=200)
-def a_restore_tells_the_contexts_of_an_id_apart(cx):
+def save_one_id_in_two_contexts(cx):
     backups, registry, producer = Backups(cx, Directory(cx)), Registry(cx.broker), cx.producer()
     for name, subject in ("users", "users-value"), ("orders", ":.eu:orders-value"):
         equal(registry.register(subject, avro(name.title(), "a")), 1)
         producer.produce(cx.topic(name=name, configs={"chronik.table": "append"}), framed(1))
     equal(producer.flush(60), 0)
     backups("create")
+    return backups, registry
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_renamed_topic_does_not_take_the_schema_of_its_new_name(cx):
+    backups, _ = save_one_id_in_two_contexts(cx)
+    backups("restore", "orders", "--prefix", "old.")
+    commands.run(cx, "topic", "delete", "users", "--yes")
+    assert "`users`" in backups("restore", "orders", "--rename", "orders=users", code=commands.INCOMPLETE)["lacks"][0]
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_restore_tells_the_contexts_of_an_id_apart(cx):
+    backups, registry = save_one_id_in_two_contexts(cx)
     commands.run(cx, "topic", "delete", TOPIC, "--yes")
     eventually(lambda: registry.register("users-value", avro("Users", "a")) == 1, "a new registry counts from 1")
     backups("restore", "users", "--prefix", "old.")
+    equal(config_values(cx, "topic", "old.users")["chronik.table"], "append")
     assert "`old.orders`" in backups("restore", "orders", "--prefix", "old.", "--dry-run", code=commands.INCOMPLETE)["lacks"][0]
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_backup_without_schemas_switches_on_no_table_with_another_registry(cx):
+    backups, topic, producer = Backups(cx, Directory(cx)), cx.topic(configs={"chronik.table": "append"}), cx.producer()
+    producer.produce(topic, framed(register(cx.broker, "orders"), b"unique value"))
+    equal(producer.flush(60), 0)
+    backups("create", "--skip", "schemas")
+    commands.run(cx, "topic", "delete", TOPIC, "--yes")
+    eventually(lambda: register(cx.broker, "users") == 1, "a new registry counts from 1")
+    assert "name other schemas" in backups("restore", topic, "--prefix", "new.", code=commands.INCOMPLETE)["lacks"][0]
+    destroy(cx, [cx.broker])
+    cx.broker.start()
+    register(cx.broker, "users")
+    # The first run does not compare, and is interrupted.
+    (chunk,) = backups.chunks()
+    whole = backups.store.read(chunk)
+    backups.store.write(chunk, b"damaged")
+    assert "stay closed" in backups.run("restore", topic, "--skip", "schemas", code=None).error
+    backups.store.write(chunk, whole)
+    assert "cannot be compared" in backups("restore", topic, code=commands.INCOMPLETE)["lacks"][0]
+    assert config_values(cx, "topic", topic).get("chronik.table") != "append"
 
 
 @case(fresh=True, only_chronik=True)

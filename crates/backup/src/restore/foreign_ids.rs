@@ -23,27 +23,40 @@ const LONG_BYTES: usize = 8;
 #[derive(Default)]
 pub(super) struct ForeignIds {
     ids: BTreeSet<i64>,
-    /// By name. The plan has reported the other topics for their subjects.
+    /// The topics whose tables the plan has left off.
+    reported: BTreeSet<String>,
+    /// By name. Most restores have none.
     suspects: BTreeMap<String, Suspect>,
     found: Mutex<BTreeSet<String>>,
 }
 
 /// A topic whose records are examined.
+#[derive(Default)]
 pub(super) struct Suspect {
     /// The foreign ids that its own subjects have in another context, in which they have kept their meaning.
     pub(super) own_ids: BTreeSet<i64>,
-    /// A table takes a value that begins like an id for one, whatever its length.
-    pub(super) has_table: bool,
+    /// The ids for which this cluster prefers another schema, because its subject has the name of the topic.
+    pub(super) shadowed_ids: BTreeSet<i64>,
+    /// The mode of its table. A table takes a value that begins like an id for one, whatever its length.
+    pub(super) table: Option<String>,
 }
 
 impl ForeignIds {
-    pub(super) fn new(ids: BTreeSet<i64>, suspects: BTreeMap<String, Suspect>) -> ForeignIds {
-        ForeignIds { ids, suspects, found: Mutex::default() }
+    pub(super) fn new(ids: BTreeSet<i64>, reported: BTreeSet<String>, suspects: BTreeMap<String, Suspect>) -> Self {
+        ForeignIds { ids, reported, suspects, found: Mutex::default() }
     }
 
-    /// Returns whether more records of a topic have to be examined. In most restores there is no foreign id.
+    /// Switches off the doubtful tables before the first record, because an operator may open an unfinished topic. An earlier
+    /// run may have switched on the reported ones.
+    pub(super) async fn hold_tables(&self, cluster: &Cluster) -> Result<(), Error> {
+        let suspects = self.suspects.iter().filter(|(_, topic)| topic.table.is_some()).map(|(name, _)| name);
+        let changes = self.reported.iter().chain(suspects).map(|name| (name.as_str(), vec![(TABLE_CONFIG, None)]));
+        configs::alter(cluster, configs::TOPIC, &Vec::from_iter(changes)).await
+    }
+
+    /// Returns whether more records of a topic have to be examined.
     pub(super) fn is_open(&self, topic: &str) -> bool {
-        !self.ids.is_empty() && self.suspects.contains_key(topic) && !self.found().contains(topic)
+        self.suspects.contains_key(topic) && !self.found().contains(topic)
     }
 
     /// Reads the `records` of a Produce request.
@@ -58,11 +71,12 @@ impl ForeignIds {
         }
     }
 
-    /// Switches off the tables of the found topics, and returns a line for these. Call it before they open.
-    pub(super) async fn guard(&self, cluster: &Cluster) -> Result<Option<String>, Error> {
+    /// Switches on the tables of the topics without a foreign id, and returns a line for the other topics.
+    pub(super) async fn release_tables(&self, cluster: &Cluster) -> Result<Option<String>, Error> {
         let found = self.found().clone();
-        let changes = Vec::from_iter(found.iter().map(|name| (name.as_str(), vec![(TABLE_CONFIG, None)])));
-        configs::alter(cluster, configs::TOPIC, &changes).await?;
+        let clean = self.suspects.iter().filter(|(name, topic)| topic.table.is_some() && !found.contains(*name));
+        let changes = clean.map(|(name, topic)| (name.as_str(), vec![(TABLE_CONFIG, topic.table.as_deref())]));
+        configs::alter(cluster, configs::TOPIC, &Vec::from_iter(changes)).await?;
         Ok(line(&found))
     }
 
@@ -71,12 +85,14 @@ impl ForeignIds {
     }
 
     fn are_in(&self, topic: &Suspect, batches: &[u8], offsets: Range<i64>) -> bool {
-        let is_foreign = |id: i64| self.ids.contains(&id) && !topic.own_ids.contains(&id);
+        let is_foreign =
+            |id: i64| topic.shadowed_ids.contains(&id) || (self.ids.contains(&id) && !topic.own_ids.contains(&id));
         let batches = Batches::new(batches).map_while(Result::ok);
         let streams = batches.filter(|batch| !batch.is_control() && batch.base_offset() < offsets.end);
         streams.filter_map(|batch| RecordStream::new(batch, RECORD_BYTES_MAX, HEADERS_MAX).ok()).any(|mut records| {
             while let Ok(Some(read)) = records.next_record() {
-                if offsets.contains(&read.record.offset) && ids_of(&read.record, topic.has_table).any(is_foreign) {
+                if offsets.contains(&read.record.offset) && ids_of(&read.record, topic.table.is_some()).any(is_foreign)
+                {
                     return true;
                 }
             }

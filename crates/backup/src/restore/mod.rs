@@ -118,6 +118,7 @@ pub async fn run(
         restore_parts(cluster, &contents, &[Part::Settings, Part::Acls, Part::Users], observer).await?;
         topics::create(cluster, &missing).await?;
         let created = topics::prepare(cluster, &contents.topics).await?;
+        Box::pin(foreign_ids.hold_tables(cluster)).await?;
         let budget = Budget::new(repository, &options.transfer);
         let filled = (contents.topics.as_slice(), created.as_slice());
         let ages = records::restore(cluster, repository, filled, &tail, &foreign_ids, &budget, observer).await?;
@@ -132,7 +133,7 @@ pub async fn run(
                 retention::expired(contents.topics.iter(), until_ms, |topic| ages.newest_ms.get(&topic.id).copied());
             lacks.extend(expired.filter(|line| !summary.lacks.contains(line)));
         }
-        lacks.extend(Box::pin(foreign_ids.guard(cluster)).await?);
+        lacks.extend(Box::pin(foreign_ids.release_tables(cluster)).await?);
         lacks.extend(Box::pin(retention::check_starts(options, cluster, filled, observer)).await?);
         state::write(cluster, &contents.state.records, false).await?;
         // Quotas come late, because they would throttle the restore.

@@ -239,6 +239,9 @@ async fn reduce(
     let is_named = options.transfer.topics.iter().any(|name| name == SCHEMAS_TOPIC);
     let live = metadata.topics.get(SCHEMAS_TOPIC).filter(|topic| topic.is_internal);
     let mut compared = schema_ids::Findings::default();
+    let is_uncompared = registry.is_none()
+        && skipped::has_skipped(&summary, Part::Schemas)
+        && !options.transfer.skip.contains(&Part::Schemas);
     if let Some(saved) = registry.as_ref().filter(|_| is_named || options.restores(Part::Schemas)) {
         match schemas::plan(cluster, &summary, label, saved.clone(), is_named, observer).await? {
             Some(topic) => {
@@ -257,12 +260,17 @@ async fn reduce(
             let warned =
                 schema_ids::warn(cluster, live.is_some(), repository, (saved, tail), &mut contents.topics, observer);
             compared = Box::pin(warned).await;
+        } else if is_uncompared && live.is_some() {
+            let guarded = schema_ids::guard_replaced(cluster, summary.point_ms, &contents.topics, observer);
+            compared = Box::pin(guarded).await;
         }
     } else if live.is_some() {
         if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
             let guarded =
                 schema_ids::guard_other_meanings(cluster, repository, (saved, tail), &mut contents.topics, observer);
             compared = Box::pin(guarded).await;
+        } else if is_uncompared {
+            compared = schema_ids::guard_all(&mut contents.topics, "the backup has skipped them");
         }
         observer.remark(
             "warning: the backup is of another cluster, and its schemas are not restored. Unless the schema registry of this \

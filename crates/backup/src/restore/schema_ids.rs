@@ -17,7 +17,7 @@ use chronik_units::text::{harmless, listed};
 use tokio::time::timeout;
 
 use super::foreign_ids::{self, ForeignIds, Suspect};
-use super::schema_versions::Versions;
+use super::schema_versions::{Meanings, Versions, topic_of};
 use super::tail::Tail;
 use crate::chain::Chain;
 use crate::error::Error;
@@ -107,8 +107,32 @@ pub(super) async fn guard_other_meanings(
 ) -> Findings {
     match Compared::read(cluster, repository, saved).await {
         Ok(both) => both.guard(topics, observer),
-        Err(error) => Findings { lacks: Vec::from_iter(guard_all(topics, &error)), ..Findings::default() },
+        Err(error) => guard_all(topics, &error.to_string()),
     }
+}
+
+/// Examines the `topics` of this cluster's own backup without schemas, if the registry is younger than the backup. None of its ids
+/// can then be that of a saved record.
+pub(super) async fn guard_replaced(
+    cluster: &Cluster,
+    point_ms: i64,
+    topics: &[Topic],
+    observer: &dyn Observer,
+) -> Findings {
+    let live = timeout(UNASKED_TIMEOUT, read_live(cluster)).await;
+    cluster.restart_deadline();
+    let Ok(Ok(live)) = live else {
+        observer.remark(&format!(
+            "warning: the backup has skipped the schemas, and the restore cannot read {SCHEMAS_TOPIC}. If the registry was replaced \
+             since the backup, consumers and tables read wrong values"
+        ));
+        return Findings::default();
+    };
+    let suspects = topics.iter().filter(|_| live.first_ms > Some(point_ms));
+    let suspects =
+        suspects.map(|topic| (topic.name.clone(), Suspect { table: table(topic).cloned(), ..Suspect::default() }));
+    let foreign_ids = ForeignIds::new(live.ids().map(|(_, id)| id).collect(), BTreeSet::new(), suspects.collect());
+    Findings { lacks: Vec::new(), foreign_ids }
 }
 
 impl Compared {
@@ -137,11 +161,16 @@ impl Compared {
         let (mut names, mut unclaimed, mut suspects) = (BTreeSet::new(), subjects.clone(), BTreeMap::new());
         let kept =
             Vec::from_iter(self.saved.ids().filter(|(subject, id)| ids.contains(id) && !subjects.contains(subject)));
+        let (saved, live) = (Meanings::of(&self.saved), Meanings::of(&self.live));
         for topic in topics {
             let used = Vec::from_iter(subjects.iter().filter(|subject| may_use(topic, subject)));
             if used.is_empty() {
                 let own_ids = kept.iter().filter(|(subject, _)| is_own(topic, subject)).map(|(_, id)| *id).collect();
-                suspects.insert(topic.name.clone(), Suspect { own_ids, has_table: has_table(topic) });
+                let shadowed_ids = saved.shadowed_ids(&live, old_name(topic), &topic.name);
+                if !ids.is_empty() || !shadowed_ids.is_empty() {
+                    suspects
+                        .insert(topic.name.clone(), Suspect { own_ids, shadowed_ids, table: table(topic).cloned() });
+                }
             } else {
                 used.into_iter().for_each(|subject| _ = unclaimed.remove(subject));
                 topic.configs.remove(TABLE_CONFIG);
@@ -155,42 +184,49 @@ impl Compared {
                 listed("subject", &Vec::from_iter(unclaimed))
             )));
         }
-        Findings { lacks: Vec::from_iter(foreign_ids::line(&names)), foreign_ids: ForeignIds::new(ids, suspects) }
+        Findings {
+            lacks: Vec::from_iter(foreign_ids::line(&names)),
+            foreign_ids: ForeignIds::new(ids, names, suspects),
+        }
     }
 }
 
 /// A subject that is only the name of a record may type any table.
 fn may_use(topic: &Topic, subject: &str) -> bool {
     let is_record_name = !subject.contains(['-', '/']) && !subject.ends_with(".proto") && !subject.ends_with(".json");
-    is_own(topic, subject) || (is_record_name && has_table(topic))
+    is_own(topic, subject) || (is_record_name && table(topic).is_some())
 }
 
-/// The name of a record has no hyphen, so `TOPIC-eu-value` belongs to another topic. A table looks in all contexts.
 fn is_own(topic: &Topic, subject: &str) -> bool {
-    let config = |name: &str| topic.configs.get(name).map_or("", String::as_str);
-    let plain = subject.strip_prefix(":.").and_then(|rest| rest.split_once(':')).map_or(subject, |(_, plain)| plain);
-    subjects(config(SUBJECTS_CONFIG)).any(|listed| listed == subject)
-        || plain.rsplit_once('-').is_some_and(|(name, _)| config(RESTORE_CONFIG).split(' ').next() == Some(name))
+    let listed = topic.configs.get(SUBJECTS_CONFIG).map_or("", String::as_str);
+    topic_of(subject) == Some(old_name(topic)) || subjects(listed).any(|listed| listed == subject)
 }
 
-fn has_table(topic: &Topic) -> bool {
-    topic.configs.get(TABLE_CONFIG).is_some_and(|mode| mode != "none")
+fn old_name(topic: &Topic) -> &str {
+    topic.configs.get(RESTORE_CONFIG).and_then(|label| label.split(' ').next()).unwrap_or(&topic.name)
 }
 
-fn guard_all(topics: &mut [Topic], error: &Error) -> Option<String> {
+fn table(topic: &Topic) -> Option<&String> {
+    topic.configs.get(TABLE_CONFIG).filter(|mode| *mode != "none")
+}
+
+/// Switches off all tables, because the registries cannot be compared.
+pub(super) fn guard_all(topics: &mut [Topic], reason: &str) -> Findings {
     let mut names = Vec::new();
     for topic in topics {
         if topic.configs.remove(TABLE_CONFIG).is_some_and(|mode| mode != "none") {
             names.push(topic.name.as_str());
         }
     }
-    (!names.is_empty()).then(|| {
+    let line = (!names.is_empty()).then(|| {
         format!(
-            "the table of {}, because the saved schemas cannot be compared with those of this cluster ({error}). Set {TABLE_CONFIG} \
-             again if their ids are equal",
+            "the table of {}, because the saved schemas cannot be compared with those of this cluster ({reason}). Set \
+             {TABLE_CONFIG} again if their ids are equal",
             listed("topic", &names)
         )
-    })
+    });
+    let reported = names.into_iter().map(str::to_owned).collect();
+    Findings { lacks: Vec::from_iter(line), foreign_ids: ForeignIds::new(BTreeSet::new(), reported, BTreeMap::new()) }
 }
 
 async fn read_saved(repository: &Repository, saved: &Topic, tail: &Tail) -> Result<Versions, Error> {

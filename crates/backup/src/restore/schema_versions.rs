@@ -15,6 +15,8 @@ const UNPACKED_BYTES_MAX: usize = 16 << 20;
 pub(super) struct Versions {
     by_key: BTreeMap<Vec<u8>, Schema>,
     pub(super) next_offset: i64,
+    /// The time of the first batch.
+    pub(super) first_ms: Option<i64>,
 }
 
 struct Schema {
@@ -27,11 +29,49 @@ struct Schema {
     references: Vec<(String, i64)>,
 }
 
+/// The ids of a registry with their meanings: all, and by the topic that their subjects name.
+pub(super) struct Meanings<'a> {
+    all: BTreeSet<(i64, u64)>,
+    by_topic: BTreeMap<&'a str, BTreeSet<(i64, u64)>>,
+}
+
+impl<'a> Meanings<'a> {
+    pub(super) fn of(versions: &'a Versions) -> Meanings<'a> {
+        let mut meanings = Meanings { all: BTreeSet::new(), by_topic: BTreeMap::new() };
+        for (subject, id, meaning) in versions.meanings() {
+            meanings.all.insert((id, meaning));
+            if let Some(topic) = topic_of(subject) {
+                meanings.by_topic.entry(topic).or_default().insert((id, meaning));
+            }
+        }
+        meanings
+    }
+
+    /// Returns the ids that the subjects of a topic's old or new name have in `live`, with another schema than the topic had.
+    /// Each context counts its own ids, and a table prefers these subjects in any.
+    pub(super) fn shadowed_ids(&self, live: &Meanings<'_>, old_name: &str, new_name: &str) -> BTreeSet<i64> {
+        let is_other = |(id, meaning): &&(i64, u64)| {
+            let has_id = |set: &&BTreeSet<(i64, u64)>| set.range((*id, 0)..=(*id, u64::MAX)).next().is_some();
+            let saved = self.by_topic.get(old_name).into_iter().chain([&self.all]).find(has_id);
+            saved.is_some_and(|saved| !saved.contains(&(*id, *meaning)))
+        };
+        let preferred = [old_name, new_name].into_iter().filter_map(|name| live.by_topic.get(name)).flatten();
+        preferred.filter(is_other).map(|(id, _)| *id).collect()
+    }
+}
+
+/// The name of a record has no hyphen, so `TOPIC-eu-value` belongs to another topic.
+pub(super) fn topic_of(subject: &str) -> Option<&str> {
+    let plain = subject.strip_prefix(":.").and_then(|rest| rest.split_once(':')).map_or(subject, |(_, plain)| plain);
+    plain.rsplit_once('-').map(|(topic, _)| topic)
+}
+
 impl Versions {
     /// Applies the records up to `end_offset`. A response may end inside a batch.
     pub(super) fn add(&mut self, bytes: &[u8], end_offset: i64) -> Result<(), String> {
         for batch in batches(bytes).map_while(Result::ok) {
             if !batch.is_control() && batch.record_count() > 0 {
+                self.first_ms.get_or_insert(batch.max_timestamp());
                 let unpacked = decompress(&batch, UNPACKED_BYTES_MAX).map_err(|error| error.to_string())?;
                 for record in read_from(&batch, &unpacked) {
                     let record = record.map_err(|error| error.to_string())?;
@@ -121,6 +161,17 @@ mod tests {
         let live =
             [("a", Some((1, "x"))), ("b", Some((9, "x"))), ("c", Some((3, "y"))), ("d", Some((4, "x"))), ("d", None)];
         assert_eq!(saved.subjects_missing_in(&registry(&live)), ["b", "c", "d"]);
+    }
+
+    #[test]
+    fn a_subject_with_the_name_of_a_topic_shadows_an_id_of_another_context() {
+        let saved = registry(&[(":.eu:orders-value", Some((1, "x"))), ("people-value", Some((1, "y")))]);
+        let live = registry(&[("Order", Some((1, "x"))), (":.us:orders-value", Some((1, "z")))]);
+        let (saved, live) = (Meanings::of(&saved), Meanings::of(&live));
+        assert_eq!(saved.shadowed_ids(&saved, "orders", "old.orders"), [].into());
+        assert_eq!(saved.shadowed_ids(&saved, "orders", "people"), [1].into());
+        assert_eq!(saved.shadowed_ids(&live, "orders", "old.orders"), [1].into());
+        assert_eq!(saved.shadowed_ids(&live, "people", "people"), [].into());
     }
 
     #[test]
