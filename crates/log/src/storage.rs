@@ -25,6 +25,7 @@ use crate::wal_directory::{WalDirectory, WalMove};
 
 mod checkpointer;
 mod compact;
+mod copied_file;
 mod flush;
 mod frugal;
 mod incremental_flush;

@@ -221,6 +221,9 @@ impl Move<'_> {
                 let took = std::mem::replace(&mut progress.round_began, Instant::now()).elapsed();
                 if has_caught_up(bytes, took.as_millis() as u64) {
                     progress.round_bytes_min = u64::MAX;
+                    if !self.read_back(progress).await? {
+                        continue;
+                    }
                     return Ok(if self.close().await? { Turn::Ended } else { Turn::Waiting });
                 }
                 let has_gained = bytes < progress.round_bytes_min;
@@ -232,6 +235,17 @@ impl Move<'_> {
                 return Ok(Turn::Behind);
             }
         }
+    }
+
+    /// Reads the copy back while the replica is open. Returns false if that took so long that another round has to follow.
+    async fn read_back(&self, progress: &mut Progress) -> Result<bool, Stays> {
+        let (began, mut bytes) = (Instant::now(), 0);
+        while let piece @ 1.. = self.call(&mut progress.copy, LogCopy::read_back).await? {
+            bytes += piece;
+            self.check()?;
+        }
+        progress.round_began = Instant::now();
+        Ok(has_caught_up(bytes, began.elapsed().as_millis() as u64))
     }
 
     /// Copies one piece, and waits as long as the rate asks for.

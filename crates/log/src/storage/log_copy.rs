@@ -5,6 +5,7 @@
 //! 3. The log gets its row in the checkpoint, and the empty directory in `incoming` is removed.
 //!
 //! The batches are verified as they are copied. Damage is noted, so that it is repaired, and moves with the log.
+//! The copy is read back before step 2, and its rest in that step.
 //! A missing segment ends the copy, because its file may return.
 //! Until step 3 that directory tells a start which files to remove. The original is never changed.
 
@@ -17,6 +18,7 @@ use chronik_state::ids::{LogId, Offset, TimestampMs, TopicId};
 use thiserror::Error;
 
 use super::Storage;
+use super::copied_file::CopiedFile;
 use super::space::has_inodes_for_move;
 use crate::checkpoint::Row;
 use crate::disk::{IoClass, OpenMode, as_class, create_log_directory, unscheduled};
@@ -53,6 +55,8 @@ pub enum LogCopyError {
         path.display()
     )]
     Missing { path: PathBuf },
+    #[error("{} differs from the bytes that were written to it. Fix: check that disk before it gets replicas", path.display())]
+    Differs { path: PathBuf },
     #[error("{} cannot be copied: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
     #[error(transparent)]
@@ -79,7 +83,7 @@ pub struct LogCopy {
     revision: Option<Revision>,
     /// The segments at the beginning of the round.
     extents: Vec<Extent>,
-    files: BTreeMap<String, Copied>,
+    files: BTreeMap<String, CopiedFile>,
     round: VecDeque<Wanted>,
     /// The place in each segment up to which its batches are verified.
     verified: BTreeMap<Offset, Place>,
@@ -89,14 +93,6 @@ pub struct LogCopy {
     end_offset: Offset,
     /// Files may lie in `topics` without a row, so the next start needs the directory in `incoming`.
     is_half_installed: bool,
-}
-
-#[derive(Clone, Copy, Default)]
-struct Copied {
-    length: u64,
-    unsynced_bytes: u64,
-    /// It was copied to its end after its segment was sealed.
-    is_sealed: bool,
 }
 
 struct Wanted {
@@ -152,6 +148,18 @@ impl LogCopy {
         Ok(CopyStep { bytes, ends_round: self.round.is_empty() })
     }
 
+    /// Reads a piece of the copy back, behind the commits of its disk. Returns its bytes, which are 0 once all is read.
+    pub fn read_back(&mut self) -> Result<u64, LogCopyError> {
+        let disk = self.target.disk();
+        let is_unread = |(_, copied): &(&String, &mut CopiedFile)| copied.unread_bytes() > 0;
+        let Some((name, copied)) = self.files.iter_mut().find(is_unread) else { return Ok(0) };
+        let (path, bytes) = (self.staging.join(name), copied.unread_bytes().min(PIECE_BYTES));
+        match as_class(IoClass::Move, || copied.read_back(disk, &path, bytes)).map_err(failed(&path))? {
+            true => Ok(bytes),
+            false => Err(LogCopyError::Differs { path }),
+        }
+    }
+
     /// Copies the rest of a log that takes no more records, and makes it a log of the target, durably.
     ///
     /// # Errors
@@ -160,6 +168,7 @@ impl LogCopy {
         unscheduled(|| {
             for _ in 0..ATTEMPTS_MAX {
                 if let Some(row) = self.copy_rest(now_ms)? {
+                    self.read_rest_back()?;
                     return self.install(row, now_ms);
                 }
             }
@@ -170,6 +179,19 @@ impl LogCopy {
     /// Removes what is left in `incoming`. After an error the next start does that.
     pub fn clean_up(self) -> io::Result<()> {
         if self.is_half_installed { Ok(()) } else { self.target.shared.remove_directory(&self.staging) }
+    }
+
+    /// Also checks the length of the files that were read before.
+    fn read_rest_back(&mut self) -> Result<(), LogCopyError> {
+        for (name, copied) in &mut self.files {
+            let path = self.staging.join(name);
+            for _ in 0..copied.unread_bytes().div_ceil(PIECE_BYTES).max(1) {
+                if !copied.read_back(self.target.disk(), &path, PIECE_BYTES).map_err(failed(&path))? {
+                    return Err(LogCopyError::Differs { path });
+                }
+            }
+        }
+        Ok(())
     }
 
     fn begin_round(&mut self, now_ms: TimestampMs) -> Result<(), LogCopyError> {
@@ -264,8 +286,11 @@ impl LogCopy {
             opened => opened.map_err(failed(&from))?,
         };
         let end = source.length().map_err(failed(&from))?.min(length.unwrap_or(u64::MAX));
-        let before = self.files.get(name).copied().unwrap_or_default();
-        let position = before.length.min(end);
+        if self.files.get(name).is_some_and(|copied| copied.length > end) {
+            self.remove(name)?;
+        }
+        let mut copied = self.files.get(name).copied().unwrap_or_default();
+        let position = copied.length;
         let mut piece = vec![0; (end - position).min(bytes_max.clamp(1, PIECE_BYTES)) as usize];
         let count = source.read_at(&mut piece, position).map_err(failed(&from))?;
         let (bytes, reached) = (count as u64, position + count as u64);
@@ -275,17 +300,16 @@ impl LogCopy {
         if count > 0 {
             target.write_cached(&[IoSlice::new(&piece[..count])], position).map_err(failed(&to))?;
         }
-        if reached < before.length {
-            target.set_length(reached).map_err(failed(&to))?;
+        copied.append(&piece[..count]);
+        if is_whole || copied.unsynced_bytes >= UNSYNCED_BYTES_MAX {
+            copied.unsynced_bytes = 0;
+            if !self.lacks(Mutation::CopyUnsynced) {
+                target.sync().map_err(failed(&to))?;
+            }
         }
-        let syncs = is_whole || before.unsynced_bytes + bytes >= UNSYNCED_BYTES_MAX;
-        if syncs && !self.lacks(Mutation::CopyUnsynced) {
-            target.sync().map_err(failed(&to))?;
-        }
-        let unsynced_bytes = if syncs { 0 } else { before.unsynced_bytes + bytes };
-        let copied = Copied { length: reached, unsynced_bytes, is_sealed: is_whole && length.is_none() };
+        copied.is_sealed = is_whole && length.is_none();
         self.files.insert(name.to_owned(), copied);
-        self.size_bytes = self.size_bytes + reached - before.length;
+        self.size_bytes += bytes;
         Ok((bytes, is_whole))
     }
 
