@@ -42,7 +42,10 @@ pub(crate) fn evolve_version(
     let has_history = |origin: &Origin| {
         origin.is_renumbered || !origin.former.is_empty() || origin.spans.values().any(|span| span.before.is_some())
     };
-    Ok(replayed.filter(|(evolved, _)| evolved.origins.values().any(has_history)).map_or(direct, Ok))
+    let renames = |(evolved, _): &(Mapping, Step)| evolved.origins.values().any(has_history);
+    // The earlier versions may also show that an alias renames nothing.
+    let is_disputed = direct.as_ref().is_ok_and(renames);
+    Ok(replayed.filter(|replayed| is_disputed || renames(replayed)).map_or(direct, Ok))
 }
 
 /// Returns whether the columns show that the table has applied this record or message of the schema before.

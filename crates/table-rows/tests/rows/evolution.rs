@@ -236,6 +236,20 @@ fn an_alias_that_renames_no_column_moves_no_value() {
 }
 
 #[test]
+fn an_alias_onto_the_name_of_a_skipped_version_moves_no_value_in_any_order() {
+    let sent = [json!({"net": 100, "price": 119}), json!({"net": 200}), json!({"price": 300})];
+    for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+        let mut table = net_and_price();
+        table.registry.is_one_subject = true;
+        for version in order {
+            table.send(version as i32 + 1, sent[version].clone());
+            table.commit();
+        }
+        assert_eq!(table.values(), json!(order.map(|version| &sent[version])), "{order:?}");
+    }
+}
+
+#[test]
 fn an_alias_that_version_0_16_has_noted_moves_no_more_values() {
     let mut table = net_and_price();
     let property = r#"{"version":1,"fields":{"12":{"name":"net","schema":2},
