@@ -35,6 +35,8 @@ pub(crate) struct Replaced {
     pub(crate) next_mapping: Option<Mapping>,
     /// The [doubtful rows](Table::doubtful_rows) that the next table inherits.
     pub(crate) doubtful_rows: u64,
+    /// Those that the present table has inherited.
+    pub(crate) inherited_rows: u64,
     /// The table has been complete and without a problem since then.
     sound_since: Option<(Instant, TimestampMs)>,
     has_expired: bool,
@@ -47,31 +49,30 @@ impl Replaced {
         let address = address(name, record);
         let waits = |error: CatalogError| Trouble::Wait(error.to_string());
         let image = context.tables.handles.metadata.image();
-        let topic = image.topic(name).filter(|topic| topic.id == record.head.topic_id && image.is_level_13());
-        let key_scope = topic.map(|topic| KeyScope::of(&topic.configs));
-        let mut doubtful_rows = key_scope.map_or(0, |scope| record.doubtful_rows(scope));
+        let has_doubts = image.is_level_13() && image.topic(name).is_some_and(|topic| topic.id == record.head.topic_id);
         drop(image);
         let old = match catalog.load(&address).await {
             // A rebuild is also the remedy for such a table.
             Err(CatalogError::Invalid(_) | CatalogError::Damaged(_)) => None,
             loaded => loaded.map_err(waits)?,
         };
+        if has_doubts {
+            let found = old.as_ref().and_then(|old| progress::find(&old.metadata));
+            let rows = record.doubtful_rows(found.map_or(0, |found| found.property.superseded_records));
+            // After an earlier attempt, an external catalog no longer has the table.
+            self.doubtful_rows = self.doubtful_rows.max(rows);
+        }
         if let Some(old) = old {
             let (metadata, property) = (&old.metadata, old.metadata.properties.get(MAPPING_PROPERTY));
             let mapping =
                 Mapping::load(&metadata.current_schema().fields, metadata.last_column_id, property.map(String::as_str));
             self.next_mapping = mapping.ok().map(|mapping| mapping.successor());
-            if let Some((found, scope)) = progress::find(metadata).zip(key_scope) {
-                doubtful_rows = doubtful_rows.saturating_add(found.property.returning_rows(scope));
-            }
             // Version 0.13 took a reused Protobuf number for a rename, and the rebuild is the remedy for that.
             let flaws = record.head.totals.flaws;
             if flaws.has_old_rows || (flaws.mixed_columns > 0 && record.acknowledged_sequence > 0) {
                 self.next_mapping.iter_mut().for_each(Mapping::forget_inherited_renames);
             }
         }
-        // After an earlier attempt, an external catalog no longer has the table.
-        self.doubtful_rows = self.doubtful_rows.max(doubtful_rows);
         if catalog.may_be_renamed(&address).await.map_err(waits)? {
             // An earlier attempt may have left a mark.
             self.next_id = None;

@@ -187,7 +187,7 @@ impl Writer {
             (Assignment::Write(topic_id, settings), Some(record)) => {
                 return self.write(record, topic_id, settings).await;
             }
-            (Assignment::Write(topic_id, TableSettings { mode, .. }), None) => {
+            (Assignment::Write(topic_id, TableSettings { mode, key_scope, .. }), None) => {
                 let offsets = match context.tables.handles.metadata.image().topic_by_id(topic_id).cloned() {
                     Some(topic) => context.tables.source.offsets(&topic, OffsetQuery::EARLIEST).await,
                     None => return Ok(Duration::ZERO),
@@ -201,9 +201,11 @@ impl Writer {
                 let id = self.replaced.next_id.take().unwrap_or_else(|| names::new_id() as u64);
                 let mut head =
                     Head { directory: names::directory(name, id), topic_id, mode, offsets, ..Head::default() };
-                head.totals.flaws.guessed_rows = self.replaced.doubtful_rows;
+                if key_scope == KeyScope::Auto {
+                    head.totals.flaws.guessed_rows = self.replaced.doubtful_rows;
+                }
                 context.tables.report(name, id, Report::Create(head)).await?;
-                self.replaced.doubtful_rows = 0;
+                self.replaced.inherited_rows = std::mem::take(&mut self.replaced.doubtful_rows);
                 if context.standing() == Standing::Copy {
                     context.own_tables.borrow_mut().insert(id);
                 }
@@ -439,6 +441,9 @@ impl Writer {
         self.replaced.next_mapping.take_if(|_| table.progress.sequence > 0);
         if let Some(mapping) = &self.replaced.next_mapping {
             table.mapping = mapping.clone();
+        }
+        if table.progress.sequence == 0 {
+            table.progress.keep_doubts(self.replaced.inherited_rows, settings.key_scope);
         }
         table.compare_unrecorded(topic).await.map_err(explain)?;
         if context.is_copy_for(record.id) {

@@ -377,8 +377,7 @@ def a_rebuild_reports_the_stale_rows_whose_proof_is_deleted(cx):
     equal((tables.until_complete(node, topic)["guessed_rows"], table_problems(cx)), (0, []))
 
 
-@case(**OWN)
-def a_rebuild_with_the_scope_auto_reports_a_key_that_the_scope_topic_had_deleted(cx):
+def rebuild_without_a_tombstone(cx, *detours):
     node, topic = cx.broker, cx.topic(2, MOVING)
     send(cx, topic, [(b"deleted", "old"), (b"kept", "old")], partition=0, timestamp=1000)
     tables.until(node, topic, behind_offsets=0, rows=2)
@@ -387,9 +386,21 @@ def a_rebuild_with_the_scope_auto_reports_a_key_that_the_scope_topic_had_deleted
     configure(node, topic, {"chronik.table.key.scope": "auto"})
     for deleted in cx.admin().delete_records([TopicPartition(topic, 1, 1)]).values():
         deleted.result(WAIT_S)
-    rebuild(cx, topic)
-    tables.until(node, topic, state="running", behind_offsets=0, rows=2)
+    for configs in *detours, {"chronik.table": "upsert", "chronik.table.key.scope": "auto"}:
+        configure(node, topic, configs)
+        rebuild(cx, topic)
+        tables.until(node, topic, state="running", behind_offsets=0, rows=2)
     equal(table_problems(cx), [f"{topic} has rows whose order is a guess (up to 1)"])
+
+
+@case(**OWN)
+def a_rebuild_with_the_scope_auto_reports_a_key_that_the_scope_topic_had_deleted(cx):
+    rebuild_without_a_tombstone(cx)
+
+
+@case(**OWN)
+def that_report_outlasts_rebuilds_in_another_scope_and_mode(cx):
+    rebuild_without_a_tombstone(cx, {"chronik.table.key.scope": "partition"}, {"chronik.table": "append"})
 
 
 @breadth

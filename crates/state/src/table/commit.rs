@@ -80,6 +80,7 @@ pub struct Progress {
     /// By partition, in a mirror.
     pub last_records: BTreeMap<i32, LastRecord>,
     /// With the key scope `topic`: the records that one in another partition has replaced or deleted. Compaction never removes them.
+    /// See also [`Progress::keep_doubts`].
     pub superseded_records: u64,
     /// The last topics of the table, with the present one; empty while that is its first, and was not restored.
     pub origins: Vec<Origin>,

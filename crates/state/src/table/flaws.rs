@@ -99,14 +99,17 @@ impl Progress {
         (self.has_guessed_order, self.guessed_rows) = (true, open_rows.saturating_add(rows));
     }
 
+    /// Takes the [doubtful rows](Table::doubtful_rows) of the table that this one replaces, before its first commit. A table that
+    /// cannot report them keeps them for the next rebuild.
+    pub fn keep_doubts(&mut self, rows: u64, key_scope: KeyScope) {
+        if !self.mode.is_upsert() || key_scope == KeyScope::Partition {
+            self.superseded_records = rows;
+        }
+    }
+
     /// Counts records whose key has a later record in another partition.
     pub fn count_superseded(&mut self, records: usize) {
         self.superseded_records = self.superseded_records.saturating_add(records as u64);
-    }
-
-    /// Returns the rows that a rebuild may bring back although the scope `topic` has removed them. With `auto`, their tombstones expire.
-    pub fn returning_rows(&self, key_scope: KeyScope) -> u64 {
-        if key_scope == KeyScope::Auto { self.superseded_records } else { 0 }
     }
 
     /// Returns the flaws for the metadata, without those of the columns.
@@ -138,14 +141,15 @@ impl Table {
         }
     }
 
-    /// Returns the reported rows that a rebuild with the scope `auto` cannot find again once the topic has lost records.
-    pub fn doubtful_rows(&self, key_scope: KeyScope) -> u64 {
-        let OpenFlaws { stale_rows, guessed_rows, .. } = self.open_flaws(key_scope);
+    /// Returns the rows that a rebuild cannot find again once the topic has lost records: the reported ones, and the
+    /// [superseded records](Progress::superseded_records), whose tombstones expire with any other scope than `topic`.
+    pub fn doubtful_rows(&self, superseded_records: u64) -> u64 {
+        let OpenFlaws { stale_rows, guessed_rows, .. } = self.open_flaws(KeyScope::Auto);
         // A first copy that has not ended may still meet the gap for its inherited ones.
         let is_first_copy = self.head.complete_ms == 0 && self.acknowledged_sequence == 0;
         let guessed_rows =
             if is_first_copy { guessed_rows.max(self.head.totals.flaws.guessed_rows) } else { guessed_rows };
-        if key_scope == KeyScope::Auto { stale_rows.saturating_add(guessed_rows) } else { 0 }
+        stale_rows.saturating_add(guessed_rows).saturating_add(superseded_records)
     }
 
     /// Returns the flaws that need an operator.
