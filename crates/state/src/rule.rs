@@ -130,8 +130,8 @@ rules! {
         /// A partition that moves has arrived once all replicas that it is to have are in sync (KIP-455), and not before. Else those who had
         /// the records delete them, and those who lead lack them.
         MovesWaitForAll,
-        /// A move that adds no replica ends only after one that stays has read its log. Else it deletes the only intact copy of records
-        /// whose damage no reader has found yet.
+        /// A move that adds no replica, or leaves only one, ends only after one that stays has read its log. Else it deletes the only
+        /// intact copy of records whose damage no reader has found yet.
         ShrinksAreVerified,
         /// A move is called off only where somebody among those who had the partition is in sync (KIP-455). Else the records go with those who were added.
         CalledOffWithTheRecords,

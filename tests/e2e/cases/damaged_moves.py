@@ -55,20 +55,32 @@ def a_lower_replication_factor_waits_for_the_repair_of_unread_damage(cx):
     equal([message.value() for message in consume(cx.consumer(), topic, len(MANY_VALUES))], MANY_VALUES)
 
 
-@case(nodes=3, only_chronik=True, timeout_s=240)
-def a_cancelled_move_mends_its_origin_from_the_copy_that_it_has_made(cx):
+def damage_during_a_move(cx, node_id, *ending):
+    """Damages a replica while a move from node 3 waits for node 2, and node 1 has its copy. Then it ends the move."""
     cluster = cx.new_cluster(storage={"scrub_rate": "0B"}).start()
     topic = written_topic(cx, [3])
     cluster[2].stop()
     commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", "1,2", "--no-wait")
     eventually(lambda: len(cluster.partitions(topic)[0].in_sync) == 2, "node 1 has its copy", timeout_s=60)
-    for path in (cluster[3].data_dir / "topics").rglob("*.log"):
-        with path.open("r+b") as file:
-            file.write(path.read_bytes().replace(VALUES[1], b"the BROKEN value"))
-    commands.run(cx, "cluster", "move", "-t", topic, "--cancel")
+    node = cluster[node_id]
+    commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
+    [path] = [path for path in (node.data_dir / "topics").rglob("*.log") if VALUES[1] in path.read_bytes()]
+    with path.open("r+b") as file:
+        file.write(path.read_bytes().replace(VALUES[1], b"the BROKEN value"))
+    commands.run(cx, "cluster", "move", "-t", topic, *ending)
     eventually(lambda: not commands.document(cx, "cluster", "move", "--list"), "the move has ended", timeout_s=60)
-    cluster[2].start(), cluster[3].stop(), cluster[3].start()
+    cluster[2].start(), node.stop(), node.start()
     equal([record.value for record in records(cx, topic)], VALUES)
+
+
+@case(nodes=3, only_chronik=True, timeout_s=240)
+def a_cancelled_move_mends_its_origin_from_the_copy_that_it_has_made(cx):
+    damage_during_a_move(cx, 3, "--cancel")
+
+
+@case(nodes=3, only_chronik=True, timeout_s=240)
+def a_move_to_one_replica_mends_that_from_its_origin(cx):
+    damage_during_a_move(cx, 1, "-p", 0, "--to", 1, "--yes")
 
 
 @case(nodes=3, only_chronik=True, timeout_s=240)

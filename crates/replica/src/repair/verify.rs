@@ -1,4 +1,4 @@
-//! Reads the logs of one store that a move to fewer replicas keeps, and reports those that are intact (`chronik_state::metadata::verify`).
+//! Reads the logs of one store that a move keeps, and reports those that are intact (`chronik_state::metadata::verify`).
 //!
 //! Damage that this finds is repaired as any other, from the replicas that the move has not removed yet.
 
@@ -86,7 +86,7 @@ impl Verifier {
                 handles.metadata.hurry_heartbeat();
             }
             Err(error) if !self.has_warned => {
-                warn!("moves to fewer replicas wait, because a test write has failed: {error}")
+                warn!("moves wait to remove other replicas, because a test write has failed: {error}")
             }
             Err(_) => {}
         }

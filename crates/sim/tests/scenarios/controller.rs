@@ -280,6 +280,18 @@ fn a_move_that_adds_no_replica_waits_until_one_that_stays_has_read_its_log() {
 }
 
 #[test]
+fn a_move_to_one_replica_waits_until_that_has_read_its_log() {
+    let arrived = |target: &[BrokerId], in_sync: &[BrokerId]| {
+        let mut controller = on(&[1]);
+        send(&mut controller, target);
+        ask_for_in_sync(&mut controller, 1, in_sync);
+        partition(&controller).replicas.to_vec()
+    };
+    assert_eq!(arrived(&[2, 3], &[1, 2, 3]), [2, 3]);
+    told(Rule::ShrinksAreVerified, || arrived(&[2], &[1, 2]), vec![2, 1], vec![2]);
+}
+
+#[test]
 fn a_cancelled_move_keeps_its_complete_copy_until_an_original_replica_is_verified() {
     let cancelled = |in_sync: &[BrokerId]| {
         let mut controller = on(&[1]);

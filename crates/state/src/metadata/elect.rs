@@ -320,7 +320,7 @@ impl<'a> Edit<'a> {
     fn complete_move(&mut self) {
         let is_in_sync = |id: BrokerId| self.after.in_sync.contains(&id) || !upheld(Rule::MovesWaitForAll);
         let has_voters = self.after.voters().is_some() && upheld(Rule::MovesEndWithoutVoters);
-        let is_verified = self.is_verified || !self.after.shrinks() || !upheld(Rule::ShrinksAreVerified);
+        let is_verified = self.is_verified || !self.after.needs_verification() || !upheld(Rule::ShrinksAreVerified);
         let waits = has_voters || if self.after.recovering { !self.is_told } else { !is_verified };
         if self.after.moving.is_none() || waits || !self.after.target().all(is_in_sync) {
             return;

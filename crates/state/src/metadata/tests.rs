@@ -636,7 +636,7 @@ fn check_partition(image: &Image, partition: &Partition) {
     assert!(adding.iter().chain(removing).all(|id| replicas.contains(id)), "{partition:?}");
     assert!(partition.target().count() > 0 && partition.original().count() > 0, "{partition:?}");
     let has_arrived = partition.target().all(|id| in_sync.contains(&id));
-    assert!(partition.moving.is_none() || partition.recovering || !has_arrived || partition.shrinks(), "{partition:?}");
+    assert!(partition.moving.is_none() || partition.recovering || !has_arrived || partition.needs_verification(), "{partition:?}");
 }
 
 proptest! {

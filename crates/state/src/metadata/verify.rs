@@ -1,6 +1,6 @@
-//! A move that adds no replica ends only after one that stays has verified its log.
+//! A move that adds no replica, or leaves only one, ends only after one that stays has verified its log.
 //!
-//! A new replica reads every record from its leader, and so proves that a copy remains. An in-sync replica proves nothing: its records
+//! A new replica reads every record from its leader, so two copies were intact lately. An in-sync replica proves nothing: its records
 //! may have been damaged long ago, and the disk of an idle one may have failed unnoticed. Nothing of this is stored: a node finds its
 //! work in the image, and repeats its report until the move has ended.
 
@@ -29,20 +29,22 @@ impl Verified {
 }
 
 impl Partition {
-    /// Returns whether the move under way removes a replica, and adds none. That includes the way back from a move that has a complete copy.
-    pub(super) fn shrinks(&self) -> bool {
-        !self.removing().is_empty() && !self.target().any(|id| self.adding().contains(&id))
+    /// Returns whether the move under way removes a replica, and adds none or leaves only one. That includes the way back from a move
+    /// that has a complete copy.
+    pub(super) fn needs_verification(&self) -> bool {
+        let adds_none = || !self.target().any(|id| self.adding().contains(&id));
+        !self.removing().is_empty() && (self.target().count() == 1 || adds_none())
     }
 
     /// Returns whether this replica has to verify its log.
     pub fn is_verified_by(&self, broker: BrokerId) -> bool {
-        self.shrinks() && self.in_sync.contains(&broker) && !self.removing().contains(&broker)
+        self.needs_verification() && self.in_sync.contains(&broker) && !self.removing().contains(&broker)
     }
 
     /// Returns whether a report would end the move now.
     pub fn awaits_verification(&self) -> bool {
         let has_arrived = self.target().all(|id| self.in_sync.contains(&id));
-        self.shrinks() && has_arrived && self.voters().is_none() && !self.recovering
+        self.needs_verification() && has_arrived && self.voters().is_none() && !self.recovering
     }
 }
 

@@ -53,7 +53,7 @@ impl Verifications {
             warn!(
                 node,
                 partitions = reports.len(),
-                "moves to fewer replicas end without a check of those that stay, because their nodes run an earlier version"
+                "moves end without a check of the replicas that stay, because their nodes run an earlier version"
             );
         }
         reports.into_values().flatten().collect()
