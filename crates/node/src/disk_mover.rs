@@ -221,6 +221,11 @@ impl Move<'_> {
                 let took = std::mem::replace(&mut progress.round_began, Instant::now()).elapsed();
                 if has_caught_up(bytes, took.as_millis() as u64) {
                     progress.round_bytes_min = u64::MAX;
+                    if !self.may_close() {
+                        // The wait may last for hours.
+                        progress.copy.iter_mut().for_each(LogCopy::forget_reads);
+                        return Ok(Turn::Waiting);
+                    }
                     if !self.read_back(progress).await? {
                         continue;
                     }
@@ -270,13 +275,17 @@ impl Move<'_> {
         Ok(step)
     }
 
+    fn may_close(&self) -> bool {
+        self.mover.agreed(self.replica.id).is_some_and(|agreed| self.mover.may_close(self.replica.id, &agreed))
+    }
+
     /// Closes the replica, a leader after its drain. Returns false if the partition cannot spare it now.
     async fn close(&self) -> Result<bool, Stays> {
         let (publisher, id, began) = (&self.mover.publisher, self.replica.id, Instant::now());
         while began.elapsed() < DRAIN_WITHIN {
             let no_change = publisher.metadata.lock_raft().await;
             self.check()?;
-            if !self.mover.agreed(id).is_some_and(|agreed| self.mover.may_close(id, &agreed)) {
+            if !self.may_close() {
                 return Ok(false);
             }
             if self.replica.drain(None) == Drained::Done {

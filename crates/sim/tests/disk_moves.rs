@@ -175,7 +175,7 @@ fn the_copy_follows_appends_retention_truncations_and_compaction() {
 fn a_copy_that_the_target_has_changed_is_not_installed() {
     let rot: fn(&SimDisk, &Path) = |disk, path| disk.rot(path, 100, 0);
     let cut: fn(&SimDisk, &Path) = |disk, path| disk.open(path, OpenMode::Write).unwrap().set_length(100).unwrap();
-    for (change, is_read_before, is_read_after) in [(rot, false, false), (rot, false, true), (cut, true, false)] {
+    for (change, is_read_before, is_read_after) in [(rot, false, false), (rot, true, true), (cut, true, false)] {
         let ((_disk, _storage, log), disk) = (source(), SimDisk::new(Random::new(2)));
         let target = open(&disk, None);
         let mut copy = LogCopy::new(log, Arc::clone(&target));
@@ -184,6 +184,7 @@ fn a_copy_that_the_target_has_changed_is_not_installed() {
         let files = disk.files_below(&Path::new(DATA).join("incoming"));
         let (changed, _) = files.iter().find(|(path, _)| path.extension().is_some_and(|end| end == "log")).unwrap();
         change(&disk, changed);
+        is_read_after.then(|| copy.forget_reads());
         let error = match is_read_after {
             true => files.iter().find_map(|_| copy.read_back().err()),
             false => copy.finish(NOW_MS).err(),

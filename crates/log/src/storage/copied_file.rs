@@ -27,6 +27,10 @@ impl CopiedFile {
         self.length - self.read_length
     }
 
+    pub(super) fn forget_reads(&mut self) {
+        (self.read_length, self.read_checksum) = (0, 0);
+    }
+
     /// Reads up to `bytes_max` further bytes back. Returns false if the file has another length, or all is read and differs.
     pub(super) fn read_back(&mut self, disk: &dyn Disk, path: &Path, bytes_max: u64) -> io::Result<bool> {
         let file = disk.open(path, OpenMode::Read)?;

@@ -160,6 +160,11 @@ impl LogCopy {
         }
     }
 
+    /// Lets the copy be read back from its beginning again.
+    pub fn forget_reads(&mut self) {
+        self.files.values_mut().for_each(CopiedFile::forget_reads);
+    }
+
     /// Copies the rest of a log that takes no more records, and makes it a log of the target, durably.
     ///
     /// # Errors
