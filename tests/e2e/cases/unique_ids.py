@@ -206,6 +206,7 @@ def a_backup_without_schemas_switches_on_no_table_with_another_registry(cx):
     backups, topic, producer = Backups(cx, Directory(cx)), cx.topic(configs={"chronik.table": "append"}), cx.producer()
     producer.produce(topic, framed(register(cx.broker, "orders"), b"unique value"))
     equal(producer.flush(60), 0)
+    plain = cx.topic(configs={"chronik.table": "append"})
     backups("create", "--skip", "schemas")
     commands.run(cx, "topic", "delete", TOPIC, "--yes")
     eventually(lambda: register(cx.broker, "users") == 1, "a new registry counts from 1")
@@ -220,7 +221,23 @@ def a_backup_without_schemas_switches_on_no_table_with_another_registry(cx):
     assert "stay closed" in backups.run("restore", topic, "--skip", "schemas", code=None).error
     backups.store.write(chunk, whole)
     assert "cannot be compared" in backups("restore", topic, code=commands.INCOMPLETE)["lacks"][0]
-    assert config_values(cx, "topic", topic).get("chronik.table") != "append"
+    backups("restore", plain)
+    equal([config_values(cx, "topic", name).get("chronik.table") == "append" for name in (topic, plain)], [False, True])
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def the_id_of_a_deleted_schema_types_no_table_in_another_cluster(cx):
+    backups, topic, producer = Backups(cx, Directory(cx)), cx.topic(configs={"chronik.table": "append"}), cx.producer()
+    producer.produce(topic, framed(register(cx.broker, "orders")))
+    equal(producer.flush(60), 0)
+    for path in "/subjects/orders", "/subjects/orders?permanent=true":
+        Registry(cx.broker)("DELETE", path)
+    backups("create")
+    destroy(cx, [cx.broker])
+    cx.broker.start()
+    register(cx.broker, "users")
+    assert "name other schemas" in backups("restore", topic, code=commands.INCOMPLETE)["lacks"][0]
+    assert "only under its old name" in backups.run("restore", topic, "--prefix", "new.", "--include", "tables", "--skip", "schemas").error
 
 
 @case(fresh=True, only_chronik=True)

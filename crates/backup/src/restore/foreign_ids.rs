@@ -13,6 +13,7 @@ use chronik_units::text::listed;
 
 use crate::configs;
 use crate::error::Error;
+use crate::progress::Observer;
 
 /// A larger record is not examined.
 const RECORD_BYTES_MAX: usize = 16 << 20;
@@ -28,6 +29,10 @@ pub(super) struct ForeignIds {
     /// By name. Most restores have none.
     suspects: BTreeMap<String, Suspect>,
     found: Mutex<BTreeSet<String>>,
+    /// The reason why the registries were not compared. Any id then counts.
+    uncompared: Option<String>,
+    /// The ids that only this cluster has. A saved record with one had a schema that was deleted. They count for tables.
+    unsaved_ids: BTreeSet<i64>,
 }
 
 /// A topic whose records are examined.
@@ -43,14 +48,30 @@ pub(super) struct Suspect {
 
 impl ForeignIds {
     pub(super) fn new(ids: BTreeSet<i64>, reported: BTreeSet<String>, suspects: BTreeMap<String, Suspect>) -> Self {
-        ForeignIds { ids, reported, suspects, found: Mutex::default() }
+        ForeignIds { ids, reported, suspects, ..Self::default() }
+    }
+
+    pub(super) fn uncompared(reason: String, suspects: BTreeMap<String, Suspect>) -> Self {
+        ForeignIds { suspects, uncompared: Some(reason), ..Self::default() }
+    }
+
+    pub(super) fn with_unsaved(self, unsaved_ids: BTreeSet<i64>) -> Self {
+        ForeignIds { unsaved_ids, ..self }
     }
 
     /// Switches off the doubtful tables before the first record, because an operator may open an unfinished topic. An earlier
     /// run may have switched on the reported ones.
-    pub(super) async fn hold_tables(&self, cluster: &Cluster) -> Result<(), Error> {
-        let suspects = self.suspects.iter().filter(|(_, topic)| topic.table.is_some()).map(|(name, _)| name);
-        let changes = self.reported.iter().chain(suspects).map(|name| (name.as_str(), vec![(TABLE_CONFIG, None)]));
+    pub(super) async fn hold_tables(&self, cluster: &Cluster, observer: &dyn Observer) -> Result<(), Error> {
+        let held = self.suspects.iter().filter(|(_, topic)| topic.table.is_some());
+        let held = Vec::from_iter(held.map(|(name, _)| name.as_str()));
+        if !held.is_empty() {
+            observer.remark(&format!(
+                "note: the table of {} stays off until the restore has checked the schema ids of all records",
+                listed("topic", &held)
+            ));
+        }
+        let changes =
+            self.reported.iter().map(String::as_str).chain(held).map(|name| (name, vec![(TABLE_CONFIG, None)]));
         configs::alter(cluster, configs::TOPIC, &Vec::from_iter(changes)).await
     }
 
@@ -77,7 +98,8 @@ impl ForeignIds {
         let clean = self.suspects.iter().filter(|(name, topic)| topic.table.is_some() && !found.contains(*name));
         let changes = clean.map(|(name, topic)| (name.as_str(), vec![(TABLE_CONFIG, topic.table.as_deref())]));
         configs::alter(cluster, configs::TOPIC, &Vec::from_iter(changes)).await?;
-        Ok(line(&found))
+        let names = Vec::from_iter(found.iter().map(String::as_str));
+        Ok(self.uncompared.as_ref().map_or_else(|| line(&found), |reason| uncompared_line(&names, reason)))
     }
 
     fn found(&self) -> MutexGuard<'_, BTreeSet<String>> {
@@ -85,8 +107,12 @@ impl ForeignIds {
     }
 
     fn are_in(&self, topic: &Suspect, batches: &[u8], offsets: Range<i64>) -> bool {
-        let is_foreign =
-            |id: i64| topic.shadowed_ids.contains(&id) || (self.ids.contains(&id) && !topic.own_ids.contains(&id));
+        let is_foreign = |id: i64| {
+            self.uncompared.is_some()
+                || topic.shadowed_ids.contains(&id)
+                || (self.ids.contains(&id) && !topic.own_ids.contains(&id))
+                || (self.unsaved_ids.contains(&id) && topic.table.is_some())
+        };
         let batches = Batches::new(batches).map_while(Result::ok);
         let streams = batches.filter(|batch| !batch.is_control() && batch.base_offset() < offsets.end);
         streams.filter_map(|batch| RecordStream::new(batch, RECORD_BYTES_MAX, HEADERS_MAX).ok()).any(|mut records| {
@@ -108,6 +134,16 @@ pub(super) fn line(topics: &BTreeSet<String>) -> Option<String> {
             "the schemas of {}, whose ids name other schemas in this cluster. Consumers may read wrong values, and no table is \
              switched on",
             listed("topic", &Vec::from_iter(topics.iter().map(String::as_str)))
+        )
+    })
+}
+
+fn uncompared_line(topics: &[&str], reason: &str) -> Option<String> {
+    (!topics.is_empty()).then(|| {
+        format!(
+            "the table of {}, because the saved schemas cannot be compared with those of this cluster ({reason}). Set \
+             {TABLE_CONFIG} again if their ids are equal",
+            listed("topic", topics)
         )
     })
 }

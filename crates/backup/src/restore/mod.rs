@@ -118,7 +118,7 @@ pub async fn run(
         restore_parts(cluster, &contents, &[Part::Settings, Part::Acls, Part::Users], observer).await?;
         topics::create(cluster, &missing).await?;
         let created = topics::prepare(cluster, &contents.topics).await?;
-        Box::pin(foreign_ids.hold_tables(cluster)).await?;
+        Box::pin(foreign_ids.hold_tables(cluster, observer)).await?;
         let budget = Budget::new(repository, &options.transfer);
         let filled = (contents.topics.as_slice(), created.as_slice());
         let ages = records::restore(cluster, repository, filled, &tail, &foreign_ids, &budget, observer).await?;

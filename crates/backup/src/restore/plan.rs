@@ -261,8 +261,7 @@ async fn reduce(
                 schema_ids::warn(cluster, live.is_some(), repository, (saved, tail), &mut contents.topics, observer);
             compared = Box::pin(warned).await;
         } else if is_uncompared && live.is_some() {
-            let guarded = schema_ids::guard_replaced(cluster, summary.point_ms, &contents.topics, observer);
-            compared = Box::pin(guarded).await;
+            compared = Box::pin(schema_ids::guard_replaced(cluster, summary.point_ms, &contents.topics)).await;
         }
     } else if live.is_some() {
         if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
@@ -270,7 +269,7 @@ async fn reduce(
                 schema_ids::guard_other_meanings(cluster, repository, (saved, tail), &mut contents.topics, observer);
             compared = Box::pin(guarded).await;
         } else if is_uncompared {
-            compared = schema_ids::guard_all(&mut contents.topics, "the backup has skipped them");
+            compared = schema_ids::guard_uncompared(&contents.topics, "the backup has skipped them".to_owned());
         }
         observer.remark(
             "warning: the backup is of another cluster, and its schemas are not restored. Unless the schema registry of this \

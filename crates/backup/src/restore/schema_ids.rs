@@ -52,11 +52,11 @@ pub(super) async fn lacks(
 ) -> Result<Findings, Error> {
     match Compared::read(cluster, repository, saved).await {
         Err(Error::Cluster(error)) if error.is_denied() => {
-            let lacks = vec![format!("{UNKNOWN}: the check needs Read on {SCHEMAS_TOPIC}")];
-            Ok(Findings { lacks, ..Findings::default() })
+            let reason = failure(&Error::Cluster(error));
+            Ok(Findings { lacks: vec![format!("{UNKNOWN}: {reason}")], ..guard_uncompared(topics, reason) })
         }
         read => read.map(|both| {
-            let guarded = both.guard(topics, observer);
+            let guarded = both.guard(topics, BTreeSet::new(), observer);
             Findings { lacks: both.missing().into_iter().chain(guarded.lacks).collect(), ..guarded }
         }),
     }
@@ -74,17 +74,15 @@ pub(super) async fn warn(
 ) -> Findings {
     let mut findings = Findings::default();
     let lost = match has_registry {
-        true => match timeout(UNASKED_TIMEOUT, Compared::read(cluster, repository, saved)).await {
-            Ok(Ok(both)) => {
-                findings = both.guard(topics, observer);
+        true => match unasked(topics, Compared::read(cluster, repository, saved)).await {
+            Ok(both) => {
+                findings = both.guard(topics, BTreeSet::new(), observer);
                 both.missing()
             }
-            Ok(Err(Error::Cluster(error))) if error.is_denied() => {
-                Some(format!("{UNKNOWN}: the check needs Read on {SCHEMAS_TOPIC}"))
-            }
-            Ok(Err(error)) => Some(format!("{UNKNOWN}: the check has failed: {error}")),
-            Err(_) => {
-                Some(format!("{UNKNOWN}: the check takes too long; with --include schemas the restore waits for it"))
+            Err(reason) => {
+                let lost = format!("{UNKNOWN}: {reason}");
+                findings = guard_uncompared(topics, reason);
+                Some(lost)
             }
         },
         false => Some("the schema registry, which the cluster no longer has: add --include schemas".to_owned()),
@@ -97,7 +95,7 @@ pub(super) async fn warn(
 }
 
 /// Switches off the tables of the `topics` whose schema ids name other schemas in this cluster, which would type their records at
-/// once, or all if the registries cannot be compared. The findings have a line for these topics.
+/// once. The findings have a line for these topics.
 pub(super) async fn guard_other_meanings(
     cluster: &Cluster,
     repository: &Repository,
@@ -106,33 +104,50 @@ pub(super) async fn guard_other_meanings(
     observer: &dyn Observer,
 ) -> Findings {
     match Compared::read(cluster, repository, saved).await {
-        Ok(both) => both.guard(topics, observer),
-        Err(error) => guard_all(topics, &error.to_string()),
+        Ok(both) => both.guard(topics, &both.live.id_set() - &both.saved.id_set(), observer),
+        Err(error) => guard_uncompared(topics, failure(&error)),
     }
 }
 
 /// Examines the `topics` of this cluster's own backup without schemas, if the registry is younger than the backup. None of its ids
 /// can then be that of a saved record.
-pub(super) async fn guard_replaced(
-    cluster: &Cluster,
-    point_ms: i64,
-    topics: &[Topic],
-    observer: &dyn Observer,
-) -> Findings {
-    let live = timeout(UNASKED_TIMEOUT, read_live(cluster)).await;
+pub(super) async fn guard_replaced(cluster: &Cluster, point_ms: i64, topics: &[Topic]) -> Findings {
+    let live = unasked(topics, read_live(cluster)).await;
     cluster.restart_deadline();
-    let Ok(Ok(live)) = live else {
-        observer.remark(&format!(
-            "warning: the backup has skipped the schemas, and the restore cannot read {SCHEMAS_TOPIC}. If the registry was replaced \
-             since the backup, consumers and tables read wrong values"
-        ));
-        return Findings::default();
+    match live {
+        Ok(live) => {
+            let suspects = suspects(topics.iter().filter(|_| live.first_ms > Some(point_ms)));
+            Findings { lacks: Vec::new(), foreign_ids: ForeignIds::new(live.id_set(), BTreeSet::new(), suspects) }
+        }
+        Err(reason) => guard_uncompared(topics, reason),
+    }
+}
+
+/// Leaves off each table whose records have a schema id.
+pub(super) fn guard_uncompared(topics: &[Topic], reason: String) -> Findings {
+    let suspects = suspects(topics.iter().filter(|topic| table(topic).is_some()));
+    Findings { lacks: Vec::new(), foreign_ids: ForeignIds::uncompared(reason, suspects) }
+}
+
+fn suspects<'a>(topics: impl Iterator<Item = &'a Topic>) -> BTreeMap<String, Suspect> {
+    topics.map(|topic| (topic.name.clone(), Suspect { table: table(topic).cloned(), ..Suspect::default() })).collect()
+}
+
+/// Awaits a check that the restore is not asked for. Only a table is worth a long wait.
+async fn unasked<T>(topics: &[Topic], check: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
+    let checked = match topics.iter().any(|topic| table(topic).is_some()) {
+        true => Some(check.await),
+        false => timeout(UNASKED_TIMEOUT, check).await.ok(),
     };
-    let suspects = topics.iter().filter(|_| live.first_ms > Some(point_ms));
-    let suspects =
-        suspects.map(|topic| (topic.name.clone(), Suspect { table: table(topic).cloned(), ..Suspect::default() }));
-    let foreign_ids = ForeignIds::new(live.ids().map(|(_, id)| id).collect(), BTreeSet::new(), suspects.collect());
-    Findings { lacks: Vec::new(), foreign_ids }
+    let checked = checked.ok_or("the check takes too long; with --include schemas the restore waits for it")?;
+    checked.map_err(|error| failure(&error))
+}
+
+fn failure(error: &Error) -> String {
+    match error {
+        Error::Cluster(error) if error.is_denied() => format!("the check needs Read on {SCHEMAS_TOPIC}"),
+        _ => format!("the check has failed: {error}"),
+    }
 }
 
 impl Compared {
@@ -156,7 +171,7 @@ impl Compared {
     }
 
     /// See [`guard_other_meanings`]. It warns of the subjects that no topic is known to use.
-    fn guard(&self, topics: &mut [Topic], observer: &dyn Observer) -> Findings {
+    fn guard(&self, topics: &mut [Topic], unsaved_ids: BTreeSet<i64>, observer: &dyn Observer) -> Findings {
         let (subjects, ids) = self.saved.other_meanings(&self.live);
         let (mut names, mut unclaimed, mut suspects) = (BTreeSet::new(), subjects.clone(), BTreeMap::new());
         let kept =
@@ -167,7 +182,7 @@ impl Compared {
             if used.is_empty() {
                 let own_ids = kept.iter().filter(|(subject, _)| is_own(topic, subject)).map(|(_, id)| *id).collect();
                 let shadowed_ids = saved.shadowed_ids(&live, old_name(topic), &topic.name);
-                if !ids.is_empty() || !shadowed_ids.is_empty() {
+                if !ids.is_empty() || !shadowed_ids.is_empty() || (!unsaved_ids.is_empty() && table(topic).is_some()) {
                     suspects
                         .insert(topic.name.clone(), Suspect { own_ids, shadowed_ids, table: table(topic).cloned() });
                 }
@@ -186,7 +201,7 @@ impl Compared {
         }
         Findings {
             lacks: Vec::from_iter(foreign_ids::line(&names)),
-            foreign_ids: ForeignIds::new(ids, names, suspects),
+            foreign_ids: ForeignIds::new(ids, names, suspects).with_unsaved(unsaved_ids),
         }
     }
 }
@@ -208,25 +223,6 @@ fn old_name(topic: &Topic) -> &str {
 
 fn table(topic: &Topic) -> Option<&String> {
     topic.configs.get(TABLE_CONFIG).filter(|mode| *mode != "none")
-}
-
-/// Switches off all tables, because the registries cannot be compared.
-pub(super) fn guard_all(topics: &mut [Topic], reason: &str) -> Findings {
-    let mut names = Vec::new();
-    for topic in topics {
-        if topic.configs.remove(TABLE_CONFIG).is_some_and(|mode| mode != "none") {
-            names.push(topic.name.as_str());
-        }
-    }
-    let line = (!names.is_empty()).then(|| {
-        format!(
-            "the table of {}, because the saved schemas cannot be compared with those of this cluster ({reason}). Set \
-             {TABLE_CONFIG} again if their ids are equal",
-            listed("topic", &names)
-        )
-    });
-    let reported = names.into_iter().map(str::to_owned).collect();
-    Findings { lacks: Vec::from_iter(line), foreign_ids: ForeignIds::new(BTreeSet::new(), reported, BTreeMap::new()) }
 }
 
 async fn read_saved(repository: &Repository, saved: &Topic, tail: &Tail) -> Result<Versions, Error> {

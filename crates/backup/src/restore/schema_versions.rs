@@ -97,6 +97,10 @@ impl Versions {
         self.by_key.values().map(|schema| (schema.subject.as_str(), schema.id))
     }
 
+    pub(super) fn id_set(&self) -> BTreeSet<i64> {
+        self.ids().map(|(_, id)| id).collect()
+    }
+
     /// Returns the subjects with an id that names another schema in `other`, and those ids.
     pub(super) fn other_meanings(&self, other: &Versions) -> (BTreeSet<&str>, BTreeSet<i64>) {
         let theirs = BTreeSet::from_iter(other.meanings().map(|(_, id, meaning)| (id, meaning)));

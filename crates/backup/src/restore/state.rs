@@ -75,6 +75,14 @@ pub(super) async fn plan(
             listed("mirror", &Vec::from_iter(closed.iter().map(String::as_str)))
         ));
     }
+    let has_table = |topic: &&Topic| renamed.contains(&topic.id) && TableSettings::of(&topic.configs).is_some();
+    let new_tables = Vec::from_iter(contents.topics.iter().filter(has_table).map(|topic| topic.name.as_str()));
+    if !new_tables.is_empty() && options.include.contains(&Part::Tables) {
+        observer.remark(&harmless(&format!(
+            "warning: {}: a table continues only under its old name. A new one begins with the restored records",
+            listed("topic", &new_tables)
+        )));
+    }
     contents.state.records.retain(|record| {
         // A table outlives its topic.
         let has_topic = record.topic.is_empty()

@@ -78,7 +78,8 @@ impl From<Error> for Failure {
             Error::RegistryExists => failed(
                 Exit::Refused,
                 "to replace it by that of the backup, delete the topic `__schemas` first; the ids in the present topics then name other schemas\n\
-                 to keep it, add --skip schemas",
+                 to keep it, add --skip schemas. That also skips the comparison of the ids, so tables may read records by other schemas; a \
+                 restore of named topics compares them",
             ),
         }
     }
