@@ -162,8 +162,8 @@ impl Evolver<'_> {
             let key = inherited::key(&self.parent, column, &origin);
             // This is the rename that the replaced table had, unless a later field has filled the column already.
             let is_renamed = needs_name && evidence.is_some() && !is_mixed;
-            let missed_rename =
-                self.before.inherited_renames.get(&key).copied().filter(|until| scope.schema_id < *until);
+            let is_missed = |until: &i32| scope.schema_id < *until && origin.name == field.name;
+            let missed_rename = self.before.inherited_renames.get(&key).copied().filter(is_missed);
             origin.reused_from = origin.reused_from.or(missed_rename).filter(|_| !is_renamed);
             self.origins.insert(column.id, origin);
             filled.insert(column.id);

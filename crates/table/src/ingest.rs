@@ -203,6 +203,8 @@ impl OpenTable<'_> {
         let (handles, budget, mode) = (&self.context.tables.handles, self.context.budget, self.progress.mode);
         let settings = self.context.topic_settings(topic);
         let schemas = handles.schemas.value_schemas(Arc::clone(&topic.name), !(handles.enforces_acls)());
+        let accepted_ids =
+            self.context.tables.has_foreign_ids(topic).then(|| self.mapping.noted_schema_ids().collect());
         let has_partitions = topic.partitions.len() > 1;
         let stable_ends = || {
             let read = |index: usize| self.progress.positions.get(index).map_or(0, |position| position.offset);
@@ -226,7 +228,7 @@ impl OpenTable<'_> {
             histories: image.log_histories(topic, set_backs),
             key_scope: if has_partitions { scope_of_partitions(topic) } else { KeyScope::Partition },
             ends: ends.written.clone().unwrap_or_else(stable_ends),
-            registry: Registry::new(schemas, !ends.has_schemas),
+            registry: Registry::new(schemas, !ends.has_schemas, accepted_ids),
             rows: RowWriter::new(self.mapping.clone(), options),
             progress: self.progress.clone(),
             keys: None,

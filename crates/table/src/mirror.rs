@@ -21,6 +21,16 @@ impl Tables {
         self.handles.config.links.iter().find(|link| is_copied && link.name == name && link.selection.has_schemas)
     }
 
+    /// Returns whether the registry of this cluster may give the schema IDs of a mirror's source to other schemas.
+    pub(crate) fn has_foreign_ids(&self, topic: &Topic) -> bool {
+        let Some(name) = topic.mirror_link() else { return false };
+        let image = self.handles.metadata.image();
+        let is_of_other_link =
+            image.topic(SCHEMAS_TOPIC).and_then(|schemas| schemas.mirror_link()).is_some_and(|link| link != name);
+        is_of_other_link
+            || self.handles.config.links.iter().any(|link| link.name == name && !link.selection.has_schemas)
+    }
+
     /// Returns whether the registry has all schemas that the source of `link` had at `time_ms`.
     pub(crate) async fn has_schemas_of(&self, link: &LinkConfig, time_ms: TimestampMs) -> Option<bool> {
         let (image, own) = (self.handles.metadata.image(), self.handles.config.node_id);

@@ -1,5 +1,7 @@
 //! The schemas of a table's keys and values, from the schema registry.
 
+use std::collections::BTreeSet;
+
 use chronik_schema::{Format, Framed, KEY_HEADER, SchemaId};
 use chronik_schema_store::{Naming, Relation, ValueSchemas};
 use chronik_state::table::{NO_KEY_SCHEMA, NUMBER_KEYS, is_plain_key};
@@ -20,6 +22,8 @@ pub(crate) struct Registry {
     /// A link copies the registry, and may not have all schemas of the records yet.
     pub(crate) may_be_behind: bool,
     pub(crate) lacks_schema: bool,
+    /// For a mirror whose source has another registry: the IDs that the table has used. Any other needs an operator's word.
+    accepted_ids: Option<BTreeSet<i32>>,
     /// After a question for the latest schema: whether it is a JSON Schema or absent. Any other makes bad rows.
     pub(crate) has_json_subject: Option<bool>,
     /// The last number at the start of a key that was no schema ID, and whether that key could be a plain number.
@@ -35,12 +39,13 @@ fn unreadable(cause: &str) -> String {
 }
 
 impl Registry {
-    pub(crate) fn new(schemas: ValueSchemas, may_be_behind: bool) -> Registry {
+    pub(crate) fn new(schemas: ValueSchemas, may_be_behind: bool, accepted_ids: Option<BTreeSet<i32>>) -> Registry {
         Registry {
             schemas,
             failure: String::new(),
             may_be_behind,
             lacks_schema: false,
+            accepted_ids,
             has_json_subject: None,
             other_key_id: (0, false),
         }
@@ -111,6 +116,17 @@ impl Registry {
 impl Schemas for Registry {
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable> {
         let found = self.schemas.by_id(id).map_err(|cause| self.fail(&cause))?;
+        // A GUID is a hash of its schema.
+        if let (SchemaId::Id(number), Some(accepted), Some(_)) = (id, &self.accepted_ids, &found)
+            && !accepted.contains(&number)
+            && self.owner(id)? != SchemaOwner::Chosen
+        {
+            self.failure = format!(
+                "the link of this mirror does not copy the schema registry, so ID {number} may name another schema here than at \
+                 its source. If both are equal, name its subject with its context in chronik.table.subjects, as `:.:SUBJECT`"
+            );
+            return Err(Unavailable);
+        }
         self.lacks_schema = found.is_none() && self.may_be_behind;
         if self.lacks_schema { Err(Unavailable) } else { Ok(found.map(|(id, schema)| Registered { id, schema })) }
     }

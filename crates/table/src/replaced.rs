@@ -35,8 +35,6 @@ pub(crate) struct Replaced {
     pub(crate) next_mapping: Option<Mapping>,
     /// The [doubtful rows](Table::doubtful_rows) that the next table inherits.
     pub(crate) doubtful_rows: u64,
-    /// Those that the present table has inherited.
-    pub(crate) inherited_rows: u64,
     /// The table has been complete and without a problem since then.
     sound_since: Option<(Instant, TimestampMs)>,
     has_expired: bool,

@@ -201,11 +201,12 @@ impl Writer {
                 let id = self.replaced.next_id.take().unwrap_or_else(|| names::new_id() as u64);
                 let mut head =
                     Head { directory: names::directory(name, id), topic_id, mode, offsets, ..Head::default() };
-                if key_scope == KeyScope::Auto {
+                // With the scope `topic`, a first copy that meets a gap guesses all rows.
+                if key_scope != KeyScope::Topic || !mode.is_upsert() {
                     head.totals.flaws.guessed_rows = self.replaced.doubtful_rows;
                 }
                 context.tables.report(name, id, Report::Create(head)).await?;
-                self.replaced.inherited_rows = std::mem::take(&mut self.replaced.doubtful_rows);
+                self.replaced.doubtful_rows = 0;
                 if context.standing() == Standing::Copy {
                     context.own_tables.borrow_mut().insert(id);
                 }
@@ -443,7 +444,7 @@ impl Writer {
             table.mapping = mapping.clone();
         }
         if table.progress.sequence == 0 {
-            table.progress.keep_doubts(self.replaced.inherited_rows, settings.key_scope);
+            table.progress.keep_doubts(settings.key_scope);
         }
         table.compare_unrecorded(topic).await.map_err(explain)?;
         if context.is_copy_for(record.id) {

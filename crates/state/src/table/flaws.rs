@@ -99,11 +99,11 @@ impl Progress {
         (self.has_guessed_order, self.guessed_rows) = (true, open_rows.saturating_add(rows));
     }
 
-    /// Takes the [doubtful rows](Table::doubtful_rows) of the table that this one replaces, before its first commit. A table that
-    /// cannot report them keeps them for the next rebuild.
-    pub fn keep_doubts(&mut self, rows: u64, key_scope: KeyScope) {
+    /// Keeps the inherited [doubtful rows](Table::doubtful_rows) for the next rebuild, if this table cannot report them. Call it
+    /// before the first commit.
+    pub fn keep_doubts(&mut self, key_scope: KeyScope) {
         if !self.mode.is_upsert() || key_scope == KeyScope::Partition {
-            self.superseded_records = rows;
+            self.superseded_records = self.superseded_records.max(core::mem::take(&mut self.guessed_rows));
         }
     }
 

@@ -607,6 +607,23 @@ fn a_rebuild_notes_a_rename_that_it_does_not_find_again() {
 }
 
 #[test]
+fn a_rebuild_misses_no_rename_onto_the_former_name_of_another_field() {
+    let schemas = ["a: 'int'; b: 'int'", "a: 'int'; c: 'int','aliases':['b']", "b: 'int','aliases':['a']; c: 'int'"];
+    let write = |mapping: Mapping, order: [i32; 2]| {
+        let mut table = Table::of(Format::Avro, &schemas.map(avro));
+        (table.registry.is_one_subject, table.writer) = (true, RowWriter::new(mapping, APPEND));
+        for id in order {
+            table.send(id, if id == 1 { json!({"a": 1, "b": 2}) } else { json!({"b": 1, "c": 2}) });
+            table.commit();
+        }
+        assert_eq!(table.values(), json!([{"b": 1, "c": 2}, {"b": 1, "c": 2}]), "{order:?}");
+        table.writer.mapping().clone()
+    };
+    let old = write(Mapping::default(), [1, 3]);
+    assert_eq!([[1, 3], [3, 1]].map(|order| write(old.successor(), order).mixed_columns()), [0, 0]);
+}
+
+#[test]
 fn a_missed_rename_counts_in_a_renamed_struct_and_after_a_second_rebuild() {
     let inner = |fields: &str| format!("{{'type':'record','name':'Inner','fields':[{fields}]}}");
     let (price, cents) = ("{'name':'price','type':'int'}", "{'name':'cents','type':'int','aliases':['price']}");
