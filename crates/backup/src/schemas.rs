@@ -17,13 +17,18 @@ pub(super) fn is_registry(topic: &Topic) -> bool {
 
 /// Returns the registry's topic, if the cluster has one that the user may describe.
 pub(super) async fn find(cluster: &Cluster) -> Result<Option<chronik_client::Topic>, Error> {
-    // A request by name would be a denial in the audit trail of a cluster without a registry.
     let found = cluster.metadata(Topics::All).await?.topics.remove(SCHEMAS_TOPIC).filter(|topic| topic.is_internal);
     if found.is_some() {
         // A missing right fails here, where the advice names the part.
         configs::describe(cluster, configs::TOPIC, &[SCHEMAS_TOPIC]).await?;
     }
     Ok(found)
+}
+
+/// Returns whether the user may not describe the registry's topic. The cluster then does not tell whether it has one.
+pub(super) async fn is_hidden(cluster: &Cluster) -> Result<bool, Error> {
+    let refused = cluster.metadata(Topics::Named(&[SCHEMAS_TOPIC])).await?.refused;
+    Ok(refused.get(SCHEMAS_TOPIC) == Some(&chronik_client::ErrorCode::TopicAuthorizationFailed.code()))
 }
 
 /// Returns `saved` as the restore creates it, or `None` if the cluster keeps the registry that it has.

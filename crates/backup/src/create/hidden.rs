@@ -33,11 +33,17 @@ pub(crate) async fn find(options: &TransferOptions, cluster: &Cluster) -> Result
         acls => acls?,
     };
     let Some(acls) = acls.filter(|_| lists_topics) else { return Ok(Vec::new()) };
-    let probes = probes(&options.topics, &acls);
+    let denied = denied_probes(cluster, &options.topics, &acls).await?;
+    Ok(denied.iter().map(|name| lacks_hidden(&name.replace(ANY_SUFFIX, "*"))).collect())
+}
+
+/// Returns one name for each set of selected topics that the `acls` treat alike, and that the user may not describe.
+pub(crate) async fn denied_probes(cluster: &Cluster, selection: &[String], acls: &[Acl]) -> Result<Vec<String>, Error> {
+    let probes = probes(selection, acls);
     let names: Vec<&str> = probes.iter().map(String::as_str).collect();
     let refused = cluster.metadata(Topics::Named(&names)).await?.refused;
-    let denied = refused.iter().filter(|(_, code)| **code == ErrorCode::TopicAuthorizationFailed.code());
-    Ok(denied.map(|(name, _)| lacks_hidden(&name.replace(ANY_SUFFIX, "*"))).collect())
+    let denied = refused.into_iter().filter(|(_, code)| *code == ErrorCode::TopicAuthorizationFailed.code());
+    Ok(denied.map(|(name, _)| name).collect())
 }
 
 /// Returns one name for each set of selected topics that the ACLs treat alike.

@@ -29,7 +29,7 @@ use crate::point::{Point, parse_id};
 use copy::{Destination, PartitionCopy};
 use source::{Naming, Source};
 
-pub(crate) use hidden::find as find_hidden;
+pub(crate) use hidden::{denied_probes, find as find_hidden};
 pub(crate) use point::is_read_only_follower;
 pub(crate) use source::AS_STORED;
 pub(crate) use tombstones::is_about_tombstones;

@@ -54,6 +54,15 @@ pub(super) async fn take(
     let point_ms = now_ms();
     // A topic that is deleted meanwhile makes this start again.
     let (contents, lacks, exact) = patiently(cluster, async || contents(create, cluster).await).await?;
+    let mut skipped = BTreeSet::from_iter(options.skip.iter().map(|part| part.name().to_owned()));
+    let lacks_registry = !options.skip.contains(&Part::Schemas) && !contents.topics.iter().any(schemas::is_registry);
+    if lacks_registry && patiently(cluster, async || schemas::is_hidden(cluster).await).await? {
+        observer.remark(&format!(
+            "warning: the backup skips the schemas, if the cluster has any, because the user may not describe {SCHEMAS_TOPIC}. \
+             Give it Read and DescribeConfigs on that topic, or add --skip schemas"
+        ));
+        skipped.insert(Part::Schemas.name().to_owned());
+    }
     let sorted = |names: BTreeSet<String>| Vec::from_iter(names);
     let summary = Summary {
         version: Summary::VERSION,
@@ -61,7 +70,7 @@ pub(super) async fn take(
         point_ms,
         cluster_id: cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default(),
         selection: sorted(options.topics.iter().cloned().collect()),
-        skipped: sorted(options.skip.iter().map(|part| part.name().to_owned()).collect()),
+        skipped: sorted(skipped),
         lacks,
         inexact: exact.as_ref().err().cloned(),
         journal_number: create.journal_number,

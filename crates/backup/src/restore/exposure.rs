@@ -16,6 +16,7 @@ use chronik_units::text::{counted, harmless, listed};
 use super::readers;
 use super::skipped::has_skipped;
 use crate::access::{missing_users, warn_of_unenforced};
+use crate::create::denied_probes;
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::point::{id_of, parse_id};
@@ -68,7 +69,12 @@ pub(super) async fn check(
     let originals = Protection { mode: live.strictest_mode, ..restored.clone() };
     let comparison = Comparison { saved, originals: &originals, restored: &restored, copies: &copies, is_own };
     report(&comparison.exposures(&topics), options, summary, observer)?;
-    let resources = resources(contents, &metadata, is_own);
+    // The restored ACLs may open topics that the user cannot see. In the own cluster, any further topic needs consent.
+    let hidden = match is_own || contents.acls.is_empty() {
+        true => Vec::new(),
+        false => Box::pin(denied_probes(cluster, &[], &contents.acls)).await?,
+    };
+    let resources = resources(contents, &metadata, &hidden, is_own);
     let is_new = !is_own && options.is_whole() && acls.is_empty() && resources.other_topics.is_empty();
     // An automatic restore finds no ACLs but those of its own earlier run.
     if !is_new && options.automatic_number.is_none() && !mode.is_unknown() {
@@ -95,11 +101,11 @@ fn restored_topic<'a>(topic: &'a Topic, metadata: &Metadata, is_own: bool) -> Re
     RestoredTopic { saved_name, name, namesake, is_registry: is_registry(topic) }
 }
 
-fn resources<'a>(contents: &'a Contents, metadata: &'a Metadata, is_own: bool) -> Resources<'a> {
+fn resources<'a>(contents: &'a Contents, metadata: &'a Metadata, hidden: &'a [String], is_own: bool) -> Resources<'a> {
     let restored_topics = BTreeSet::from_iter(contents.topics.iter().map(|topic| topic.name.as_str()));
     let restored_groups = contents.groups.iter().map(|group| group.name.as_str()).collect();
     let live = metadata.topics.values().filter(|topic| !topic.is_internal).map(|topic| topic.name.as_str());
-    let other_topics = live.filter(|name| !restored_topics.contains(name)).collect();
+    let other_topics = live.chain(hidden.iter().map(String::as_str)).filter(|name| !restored_topics.contains(name)).collect();
     Resources { restored_topics, restored_groups, other_topics, is_own }
 }
 

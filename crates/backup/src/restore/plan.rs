@@ -237,11 +237,13 @@ async fn reduce(
     warnings::of_topics(options, &summary, &contents.topics, nodes, observer);
     rename(options, &mut contents)?;
     let is_named = options.transfer.topics.iter().any(|name| name == SCHEMAS_TOPIC);
-    let live = metadata.topics.get(SCHEMAS_TOPIC).filter(|topic| topic.is_internal);
     let mut compared = schema_ids::Findings::default();
     let is_uncompared = registry.is_none()
         && skipped::has_skipped(&summary, Part::Schemas)
         && !options.transfer.skip.contains(&Part::Schemas);
+    let may_compare = is_uncompared || (registry.is_some() && !options.transfer.skip.contains(&Part::Schemas));
+    let has_live = metadata.topics.get(SCHEMAS_TOPIC).is_some_and(|topic| topic.is_internal)
+        || (may_compare && Box::pin(schemas::is_hidden(cluster)).await?);
     if let Some(saved) = registry.as_ref().filter(|_| is_named || options.restores(Part::Schemas)) {
         match schemas::plan(cluster, &summary, label, saved.clone(), is_named, observer).await? {
             Some(topic) => {
@@ -258,12 +260,12 @@ async fn reduce(
     } else if metadata.cluster_id.as_deref() == Some(&*summary.cluster_id) {
         if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
             let warned =
-                schema_ids::warn(cluster, live.is_some(), repository, (saved, tail), &mut contents.topics, observer);
+                schema_ids::warn(cluster, has_live, repository, (saved, tail), &mut contents.topics, observer);
             compared = Box::pin(warned).await;
-        } else if is_uncompared && live.is_some() {
+        } else if is_uncompared && has_live {
             compared = Box::pin(schema_ids::guard_replaced(cluster, summary.point_ms, &contents.topics)).await;
         }
-    } else if live.is_some() {
+    } else if has_live {
         if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
             let guarded =
                 schema_ids::guard_other_meanings(cluster, repository, (saved, tail), &mut contents.topics, observer);
