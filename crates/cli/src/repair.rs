@@ -143,4 +143,10 @@ fn tell(examined: &Examined, output: Output) {
             .iter()
             .for_each(|lost| print::out(&format!("  gave up offsets {} to {}\n", lost.start, lost.end - 1)));
     }
+    if found.iter().any(|damage| !damage.discarded.is_empty()) {
+        print::remark(
+            "warning: this node does not fetch those offsets again, and its replica counts as whole. If another replica has them, \
+             move the partition off this node with `chronik-server cluster move`, before this node leads it",
+        );
+    }
 }

@@ -349,7 +349,8 @@ pub fn way_out(cause: Cause, topic: &str) -> String {
                 .to_owned()
         }
         Cause::NameTaken => {
-            "set `prefix` of the link, add the topic to its `exclude`, or delete this cluster's topic of that name"
+            "set `prefix` of the link, add the topic to its `exclude`, or delete this cluster's topic of that name. \
+             For `__schemas`, add `skip = [\"schemas\"]` instead: this cluster's registry gives the same IDs to other schemas"
                 .to_owned()
         }
         Cause::Unreachable => format!(

@@ -38,6 +38,8 @@ pub(crate) struct Converter {
     pub(crate) delete_retention_ms: i64,
     pub(crate) is_compacted: bool,
     pub(crate) is_mirror: bool,
+    /// The source of the copied records was compacted once.
+    pub(crate) was_compacted: bool,
     /// By partition.
     pub(crate) histories: Vec<LogHistory>,
     /// `Partition` only if the topic and the rows of the table have one partition.
@@ -161,6 +163,8 @@ impl Converter {
         let pass_compacted = |converter: &mut Converter, compacted: Range<Offset>| {
             if !compacted.is_empty() && gaps_are_removals {
                 converter.pass_removed(partition, compacted.end, high_watermark);
+            } else if !compacted.is_empty() && converter.was_compacted {
+                converter.pass_unread(partition, compacted.end, high_watermark);
             }
         };
         if !self.is_mirror {
@@ -173,7 +177,7 @@ impl Converter {
                 Ok(Some(read)) if read.record.offset < offsets.start => {}
                 Ok(Some(read)) => {
                     pass_compacted(self, next_offset..read.record.offset);
-                    self.convert_record(partition as i32, &read)?;
+                    self.convert_record(partition as i32, &read, is_copy)?;
                     if read.record.offset == offsets.end - 1 {
                         self.output.last_hash = record_hash(&read);
                     }
@@ -227,10 +231,13 @@ impl Converter {
         }
     }
 
-    fn convert_record(&mut self, partition: i32, read: &Streamed<'_>) -> Result<(), Trouble> {
+    fn convert_record(&mut self, partition: i32, read: &Streamed<'_>, is_copy: bool) -> Result<(), Trouble> {
         let headers = Vec::from_iter(read.record.headers.iter().map(|header| (header.key, header.value)));
         let chronik_client::records::Record { offset, timestamp_ms, key, value, .. } = read.record;
         let record = Record { partition, offset, timestamp_ms, key, value, headers: &headers };
+        if is_copy {
+            self.registry.check_copied(&record)?;
+        }
         if self.registry.may_be_behind && value.is_some_and(needs_latest_schema) {
             return Err(Trouble::LacksSchemas);
         }

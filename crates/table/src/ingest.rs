@@ -203,8 +203,6 @@ impl OpenTable<'_> {
         let (handles, budget, mode) = (&self.context.tables.handles, self.context.budget, self.progress.mode);
         let settings = self.context.topic_settings(topic);
         let schemas = handles.schemas.value_schemas(Arc::clone(&topic.name), !(handles.enforces_acls)());
-        let accepted_ids =
-            self.context.tables.has_foreign_ids(topic).then(|| self.mapping.noted_schema_ids().collect());
         let has_partitions = topic.partitions.len() > 1;
         let stable_ends = || {
             let read = |index: usize| self.progress.positions.get(index).map_or(0, |position| position.offset);
@@ -225,10 +223,11 @@ impl OpenTable<'_> {
             delete_retention_ms: settings.compaction.delete_retention_ms,
             is_compacted: settings.compact,
             is_mirror: topic.mirror_link().is_some(),
+            was_compacted: image.links().mirror(topic.id).is_some_and(|mirror| mirror.was_compacted),
             histories: image.log_histories(topic, set_backs),
             key_scope: if has_partitions { scope_of_partitions(topic) } else { KeyScope::Partition },
             ends: ends.written.clone().unwrap_or_else(stable_ends),
-            registry: Registry::new(schemas, !ends.has_schemas, accepted_ids),
+            registry: Registry::new(schemas, !ends.has_schemas, self.context.tables.has_foreign_ids(topic)),
             rows: RowWriter::new(self.mapping.clone(), options),
             progress: self.progress.clone(),
             keys: None,

@@ -21,14 +21,15 @@ impl Tables {
         self.handles.config.links.iter().find(|link| is_copied && link.name == name && link.selection.has_schemas)
     }
 
-    /// Returns whether the registry of this cluster may give the schema IDs of a mirror's source to other schemas.
+    /// Returns whether the registry of this cluster may give other schemas the IDs in the copied records of a mirror, also an opened one.
     pub(crate) fn has_foreign_ids(&self, topic: &Topic) -> bool {
-        let Some(name) = topic.mirror_link() else { return false };
         let image = self.handles.metadata.image();
-        let is_of_other_link =
-            image.topic(SCHEMAS_TOPIC).and_then(|schemas| schemas.mirror_link()).is_some_and(|link| link != name);
-        is_of_other_link
-            || self.handles.config.links.iter().any(|link| link.name == name && !link.selection.has_schemas)
+        let Some(source) = image.links().mirror(topic.id).map(|mirror| &mirror.source) else { return false };
+        match image.topic(SCHEMAS_TOPIC).and_then(|schemas| image.links().mirror(schemas.id)) {
+            Some(registry) if registry.source.cluster_id == source.cluster_id => false,
+            Some(registry) if !registry.phase.is_open() => true,
+            _ => self.handles.config.links.iter().any(|link| link.name == source.link && !link.selection.has_schemas),
+        }
     }
 
     /// Returns whether the registry has all schemas that the source of `link` had at `time_ms`.

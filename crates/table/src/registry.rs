@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use chronik_schema::{Format, Framed, KEY_HEADER, SchemaId};
+use chronik_schema::{Format, Framed, KEY_HEADER, SchemaId, VALUE_HEADER};
 use chronik_schema_store::{Naming, Relation, ValueSchemas};
 use chronik_state::table::{NO_KEY_SCHEMA, NUMBER_KEYS, is_plain_key};
 use chronik_table_rows::{Record, Registered, SchemaOwner, Schemas, Unavailable};
@@ -22,7 +22,7 @@ pub(crate) struct Registry {
     /// A link copies the registry, and may not have all schemas of the records yet.
     pub(crate) may_be_behind: bool,
     pub(crate) lacks_schema: bool,
-    /// For a mirror whose source has another registry: the IDs that the table has used. Any other needs an operator's word.
+    /// Only if the source of the copied records has another registry: the IDs that were checked.
     accepted_ids: Option<BTreeSet<i32>>,
     /// After a question for the latest schema: whether it is a JSON Schema or absent. Any other makes bad rows.
     pub(crate) has_json_subject: Option<bool>,
@@ -39,16 +39,39 @@ fn unreadable(cause: &str) -> String {
 }
 
 impl Registry {
-    pub(crate) fn new(schemas: ValueSchemas, may_be_behind: bool, accepted_ids: Option<BTreeSet<i32>>) -> Registry {
+    pub(crate) fn new(schemas: ValueSchemas, may_be_behind: bool, has_foreign_ids: bool) -> Registry {
         Registry {
             schemas,
             failure: String::new(),
             may_be_behind,
             lacks_schema: false,
-            accepted_ids,
+            accepted_ids: has_foreign_ids.then(BTreeSet::new),
             has_json_subject: None,
             other_key_id: (0, false),
         }
+    }
+
+    /// Waits if a copied record has the ID of a local schema that no operator has chosen for it. A GUID is a hash of its schema.
+    pub(crate) fn check_copied(&mut self, record: &Record<'_>) -> Result<(), Trouble> {
+        let (Some(accepted), Some(value)) = (&mut self.accepted_ids, record.value) else { return Ok(()) };
+        let header = record.headers.iter().rfind(|(name, _)| *name == VALUE_HEADER.as_bytes()).and_then(|(_, id)| *id);
+        let Some(SchemaId::Id(id @ 1..)) = Framed::read(value, header).map(|framed| framed.id) else { return Ok(()) };
+        if accepted.contains(&id) {
+            return Ok(());
+        }
+        match self.schemas.relation(SchemaId::Id(id)).map_err(|cause| Trouble::Wait(unreadable(&cause)))? {
+            Some(Relation::Named(_, Naming::Chosen)) => _ = accepted.insert(id),
+            // The row is bad.
+            None => {}
+            Some(_) => {
+                return Err(Trouble::Wait(format!(
+                    "the link of these records does not copy the schema registry, so ID {id} may name another schema here than \
+                     at their source. If both are equal, name its subject with its context in chronik.table.subjects, as \
+                     `:.:SUBJECT`. Otherwise switch the table off"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Returns a fingerprint of the schema in a key: its ID, or the hash of the schema in Connect's JSON. `None` if the
@@ -116,17 +139,6 @@ impl Registry {
 impl Schemas for Registry {
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable> {
         let found = self.schemas.by_id(id).map_err(|cause| self.fail(&cause))?;
-        // A GUID is a hash of its schema.
-        if let (SchemaId::Id(number), Some(accepted), Some(_)) = (id, &self.accepted_ids, &found)
-            && !accepted.contains(&number)
-            && self.owner(id)? != SchemaOwner::Chosen
-        {
-            self.failure = format!(
-                "the link of this mirror does not copy the schema registry, so ID {number} may name another schema here than at \
-                 its source. If both are equal, name its subject with its context in chronik.table.subjects, as `:.:SUBJECT`"
-            );
-            return Err(Unavailable);
-        }
         self.lacks_schema = found.is_none() && self.may_be_behind;
         if self.lacks_schema { Err(Unavailable) } else { Ok(found.map(|(id, schema)| Registered { id, schema })) }
     }

@@ -12,8 +12,9 @@ from harness.security import Security
 from harness.store import Directory
 
 
-def start(cx):
-    Security(cx).attach(cx.use(cx.new_broker("node")), acl={"enabled": True, "allow_everyone_if_no_acl_found": True})
+def secure(cx):
+    cx.broker.stop()
+    Security(cx).attach(cx.broker, acl={"enabled": True, "allow_everyone_if_no_acl_found": True})
     cx.broker.start()
     return Backups(cx, Directory(cx))
 
@@ -24,8 +25,9 @@ def hide(cx, topic):
 
 @case(fresh=True, only_chronik=True)
 def a_hidden_registry_is_neither_saved_nor_compared_in_silence(cx):
-    backups, topic = start(cx), cx.topic(configs={"chronik.table": "append"})
-    produce_all(cx.producer(), topic, [(None, framed(Registry(cx.broker).register("orders", avro("Order", "a"))))])
+    schema_id = Registry(cx.broker).register("orders", avro("Order", "a"))
+    backups, topic = secure(cx), cx.topic(configs={"chronik.table": "append"})
+    produce_all(cx.producer(), topic, [(None, framed(schema_id))])
     create = ("create", topic, "--skip", "users")
     whole = backups(*create)["backup"]
     hide(cx, TOPIC)
@@ -38,7 +40,7 @@ def a_hidden_registry_is_neither_saved_nor_compared_in_silence(cx):
 
 @case(fresh=True, only_chronik=True)
 def restored_acls_open_no_hidden_topic_unasked(cx):
-    backups, topic = start(cx), cx.topic()
+    backups, topic = secure(cx), cx.topic()
     commands.run(cx, "acl", "add", "--user", "eve", "--operation", "Read", "--topic", "pay")
     backups("create", topic, "--skip", "users")
     destroy(cx, [cx.broker])

@@ -5,6 +5,8 @@ import shutil
 from harness import commands, tables
 from harness.api import Api
 from harness.backups import Backups
+from harness.compaction import purge_tombstones
+from harness.configs import config_values
 from harness.context import equal, eventually
 from harness.disks import give, layout
 from harness.followers import leader_and_followers
@@ -211,6 +213,21 @@ def a_table_counts_the_offsets_that_its_mirror_has_missed(cx):
     delete_before(east, topic, 4)
     west.link("resume", topic)
     equal(tables.until(west.broker, topic, rows=6)["missed_offsets"], 1)
+
+
+@case(**OWN)
+def a_placeholder_stays_unknown_behind_a_compaction_that_the_source_has_ended(cx):
+    east, west = linked(cx)
+    send(east, topic := east.topic(configs={"cleanup.policy": "compact"}), BEFORE[:1])
+    wait_until_equal(east, west, topic)
+    west.link("pause", topic)
+    west.restart()
+    send(east, topic, LOST + AFTER[:1])
+    purge_tombstones(east, east.broker, topic, 1, policy="delete")
+    west.link("resume", topic)
+    eventually(lambda: len(west.records(topic)) == 2 and config_values(west, "topic", topic)["cleanup.policy"] == "delete", "it is copied")
+    configure(west.broker, topic, UPSERT)
+    equal(tables.until(west.broker, topic, rows=1, behind_offsets=0)["bad_rows"], 1)
 
 
 @breadth

@@ -27,6 +27,9 @@ def a_pending_rebuild_deletes_no_table_that_is_switched_off(cx):
     topics = switched_off, deleted = with_rows(cx, node), with_rows(cx, node)
     files = {key for key in store.keys("tables/") if key.endswith(".parquet")}
     store.fail("forbidden")
+    equal(Api(node).send("POST", f"/tables/{deleted}:rebuild").status, 409, "its schemas cannot be compared")
+    store.heal()
+    store.fail("forbidden", methods=("PUT", "DELETE"))
     for topic in topics:
         equal(Api(node).send("POST", f"/tables/{topic}:rebuild").status, 204)
     tables.configure(node, switched_off, {"chronik.table": "none"})

@@ -105,7 +105,8 @@ fn resources<'a>(contents: &'a Contents, metadata: &'a Metadata, hidden: &'a [St
     let restored_topics = BTreeSet::from_iter(contents.topics.iter().map(|topic| topic.name.as_str()));
     let restored_groups = contents.groups.iter().map(|group| group.name.as_str()).collect();
     let live = metadata.topics.values().filter(|topic| !topic.is_internal).map(|topic| topic.name.as_str());
-    let other_topics = live.chain(hidden.iter().map(String::as_str)).filter(|name| !restored_topics.contains(name)).collect();
+    let other_topics =
+        live.chain(hidden.iter().map(String::as_str)).filter(|name| !restored_topics.contains(name)).collect();
     Resources { restored_topics, restored_groups, other_topics, is_own }
 }
 

@@ -259,8 +259,7 @@ async fn reduce(
         }
     } else if metadata.cluster_id.as_deref() == Some(&*summary.cluster_id) {
         if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
-            let warned =
-                schema_ids::warn(cluster, has_live, repository, (saved, tail), &mut contents.topics, observer);
+            let warned = schema_ids::warn(cluster, has_live, repository, (saved, tail), &mut contents.topics, observer);
             compared = Box::pin(warned).await;
         } else if is_uncompared && has_live {
             compared = Box::pin(schema_ids::guard_replaced(cluster, summary.point_ms, &contents.topics)).await;
