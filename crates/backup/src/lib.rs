@@ -9,7 +9,7 @@
 //! - `budget`, `error`
 //! - `lease`, `requests`
 //! - `access`, `catalogue`, `chain`, `configs`, `point`, `protection`, `server_state`
-//! - `dispute`, `schemas`, `successor`
+//! - `dispute`, `hidden`, `schemas`, `successor`
 //! - `create`, `delete`, `restore`, `verify`
 //! - `follow`, `takeover`
 
@@ -23,6 +23,7 @@ pub mod delete;
 pub mod dispute;
 mod error;
 pub mod follow;
+mod hidden;
 mod lease;
 mod options;
 mod point;

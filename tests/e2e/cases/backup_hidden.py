@@ -31,6 +31,7 @@ def a_hidden_registry_is_neither_saved_nor_compared_in_silence(cx):
     create = ("create", topic, "--skip", "users")
     whole = backups(*create)["backup"]
     hide(cx, TOPIC)
+    assert "stays off until" in backups.run("restore", topic, "--prefix", "old.", "--dry-run").error
     [line] = backups("restore", topic, "--prefix", "old.", code=INCOMPLETE)["lacks"]
     assert "cannot be compared" in line and config_values(cx, "topic", f"old.{topic}").get("chronik.table") != "append", line
     assert "skips the schemas" in backups.run(*create).error
@@ -41,10 +42,9 @@ def a_hidden_registry_is_neither_saved_nor_compared_in_silence(cx):
 @case(fresh=True, only_chronik=True)
 def restored_acls_open_no_hidden_topic_unasked(cx):
     backups, topic = secure(cx), cx.topic()
-    commands.run(cx, "acl", "add", "--user", "eve", "--operation", "Read", "--topic", "pay")
+    commands.run(cx, "acl", "add", "--user", "eve", "--operation", "Read", "--topic", "pay", "--prefixed")
     backups("create", topic, "--skip", "users")
     destroy(cx, [cx.broker])
     cx.broker.start()
-    cx.topic(name="pay")
-    hide(cx, "pay")
+    hide(cx, cx.topic(name="payroll"))
     assert "--allow-wider-access" in backups.run("restore", topic, "--include", "acls", code=REFUSED).error

@@ -1,7 +1,6 @@
 //! Creates a backup: fixes its point, copies the new records of each partition, and writes the manifest.
 
 mod copy;
-mod hidden;
 mod identity;
 mod point;
 mod source;
@@ -29,7 +28,6 @@ use crate::point::{Point, parse_id};
 use copy::{Destination, PartitionCopy};
 use source::{Naming, Source};
 
-pub(crate) use hidden::{denied_probes, find as find_hidden};
 pub(crate) use point::is_read_only_follower;
 pub(crate) use source::AS_STORED;
 pub(crate) use tombstones::is_about_tombstones;

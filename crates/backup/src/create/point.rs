@@ -162,7 +162,7 @@ async fn contents(create: &CreateOptions, cluster: &Cluster) -> Result<(Contents
     // An exact point has the offsets of all groups but share groups.
     let denied = survey.denied.keys().filter(|name| exact.is_err() || survey.denied_shares.contains(*name));
     lacks.extend(point::denied_offsets(denied));
-    lacks.extend(super::hidden::find(options, cluster).await?);
+    lacks.extend(crate::hidden::find(options, cluster).await?);
     lacks.extend(unlisted_parts(options, cluster).await?);
     Ok((contents, lacks, exact))
 }

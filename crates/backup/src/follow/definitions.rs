@@ -12,7 +12,6 @@ use chronik_tier::backup::Contents;
 use tokio::time::Instant;
 
 use super::context::Context;
-use crate::create::find_hidden;
 use crate::error::Error;
 use crate::options::{Part, TransferOptions};
 use crate::point::{Point, id_of};
@@ -126,7 +125,7 @@ impl Definitions {
             _ => stored.state.clone(),
         };
         let everything = TransferOptions { skip: context.options.skip.clone(), ..TransferOptions::default() };
-        new.lacks.extend(Box::pin(find_hidden(&everything, cluster)).await?);
+        new.lacks.extend(Box::pin(crate::hidden::find(&everything, cluster)).await?);
         if self.lacks.iter().any(|lack| !new.lacks.contains(lack)) {
             // The point may have listed the topics and groups while an ACL still hid some.
             point.inexact.get_or_insert_with(|| "the rights of the user have changed".to_owned());

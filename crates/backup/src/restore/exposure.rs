@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Metadata, Topics};
-use chronik_operations::acls::known_acl;
+use chronik_operations::acls::{known_acl, read_enforced_acls};
 use chronik_state::access::acl::{Acls, PatternType, Permission};
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::backup::exposure::{
@@ -16,8 +16,8 @@ use chronik_units::text::{counted, harmless, listed};
 use super::readers;
 use super::skipped::has_skipped;
 use crate::access::{missing_users, warn_of_unenforced};
-use crate::create::denied_probes;
 use crate::error::Error;
+use crate::hidden::denied_probes;
 use crate::options::{Part, RestoreOptions};
 use crate::point::{id_of, parse_id};
 use crate::progress::Observer;
@@ -70,9 +70,9 @@ pub(super) async fn check(
     let comparison = Comparison { saved, originals: &originals, restored: &restored, copies: &copies, is_own };
     report(&comparison.exposures(&topics), options, summary, observer)?;
     // The restored ACLs may open topics that the user cannot see. In the own cluster, any further topic needs consent.
-    let hidden = match is_own || contents.acls.is_empty() {
+    let hidden = match is_own || contents.acls.is_empty() || mode.is_unknown() {
         true => Vec::new(),
-        false => Box::pin(denied_probes(cluster, &[], &contents.acls)).await?,
+        false => Box::pin(hidden_topics(cluster, contents)).await?,
     };
     let resources = resources(contents, &metadata, &hidden, is_own);
     let is_new = !is_own && options.is_whole() && acls.is_empty() && resources.other_topics.is_empty();
@@ -88,6 +88,13 @@ pub(super) async fn check(
         }
     }
     Ok(copies)
+}
+
+/// Returns a name for each set of topics that the user may not describe, by the present and the saved ACLs.
+async fn hidden_topics(cluster: &Cluster, contents: &Contents) -> Result<Vec<String>, Error> {
+    let mut acls = read_enforced_acls(cluster).await?.unwrap_or_default();
+    acls.extend_from_slice(&contents.acls);
+    denied_probes(cluster, &[], &acls).await
 }
 
 fn restored_topic<'a>(topic: &'a Topic, metadata: &Metadata, is_own: bool) -> RestoredTopic<'a> {

@@ -59,20 +59,28 @@ impl ForeignIds {
         ForeignIds { unsaved_ids, ..self }
     }
 
-    /// Switches off the doubtful tables before the first record, because an operator may open an unfinished topic. An earlier
-    /// run may have switched on the reported ones.
-    pub(super) async fn hold_tables(&self, cluster: &Cluster, observer: &dyn Observer) -> Result<(), Error> {
-        let held = self.suspects.iter().filter(|(_, topic)| topic.table.is_some());
-        let held = Vec::from_iter(held.map(|(name, _)| name.as_str()));
+    /// Names the tables whose fate the records decide. A dry run does not read these.
+    pub(super) fn announce(&self, observer: &dyn Observer) {
+        let held = Vec::from_iter(self.held_tables());
         if !held.is_empty() {
             observer.remark(&format!(
-                "note: the table of {} stays off until the restore has checked the schema ids of all records",
+                "note: the table of {} stays off until the restore has checked the schema ids of all records, and for good if one \
+                 may name another schema here",
                 listed("topic", &held)
             ));
         }
-        let changes =
-            self.reported.iter().map(String::as_str).chain(held).map(|name| (name, vec![(TABLE_CONFIG, None)]));
-        configs::alter(cluster, configs::TOPIC, &Vec::from_iter(changes)).await
+    }
+
+    /// Switches off the doubtful tables before the first record, because an operator may open an unfinished topic. An earlier
+    /// run may have switched on the reported ones.
+    pub(super) async fn hold_tables(&self, cluster: &Cluster) -> Result<(), Error> {
+        let names = self.reported.iter().map(String::as_str).chain(self.held_tables());
+        configs::alter(cluster, configs::TOPIC, &Vec::from_iter(names.map(|name| (name, vec![(TABLE_CONFIG, None)]))))
+            .await
+    }
+
+    fn held_tables(&self) -> impl Iterator<Item = &str> {
+        self.suspects.iter().filter(|(_, topic)| topic.table.is_some()).map(|(name, _)| name.as_str())
     }
 
     /// Returns whether more records of a topic have to be examined.

@@ -105,6 +105,7 @@ pub async fn run(
     Box::pin(refusals::check(cluster, &contents, &live)).await?;
     let copies = Box::pin(exposure::check(options, cluster, (&summary, &contents), (&saved, &live), observer)).await?;
     let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
+    foreign_ids.announce(observer);
     if options.transfer.dry_run {
         summary.lacks.extend(busy_groups);
         return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes });
@@ -118,7 +119,7 @@ pub async fn run(
         restore_parts(cluster, &contents, &[Part::Settings, Part::Acls, Part::Users], observer).await?;
         topics::create(cluster, &missing).await?;
         let created = topics::prepare(cluster, &contents.topics).await?;
-        Box::pin(foreign_ids.hold_tables(cluster, observer)).await?;
+        Box::pin(foreign_ids.hold_tables(cluster)).await?;
         let budget = Budget::new(repository, &options.transfer);
         let filled = (contents.topics.as_slice(), created.as_slice());
         let ages = records::restore(cluster, repository, filled, &tail, &foreign_ids, &budget, observer).await?;

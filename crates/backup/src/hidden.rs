@@ -1,4 +1,4 @@
-//! Finds the topics and groups that ACLs may hide from a backup. Listings leave them out without an error.
+//! Finds the topics and groups that ACLs may hide from a backup or a restore. Listings leave them out without an error.
 
 use std::collections::BTreeSet;
 
