@@ -123,6 +123,10 @@ fn accept(listener: &TcpListener, state: &Arc<State>) {
         let Some(onward) = target.and_then(|target| TcpStream::connect(target).ok()) else { continue };
         let number = state.connections.fetch_add(1, Ordering::SeqCst) + 1;
         let age = state.age.load(Ordering::SeqCst);
+        // The last cut may have come during the connect, and would not end a connection of this age.
+        if state.ends.load(Ordering::SeqCst) {
+            break;
+        }
         for (from, to, there) in [(&stream, &onward, true), (&onward, &stream, false)] {
             let (from, to, state) = (from.try_clone().unwrap(), to.try_clone().unwrap(), Arc::clone(state));
             passing.push(std::thread::spawn(move || {
