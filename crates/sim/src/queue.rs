@@ -10,7 +10,7 @@ use std::num::NonZeroU64;
 use chronik_state::ids::{LogId, Offset};
 use chronik_state::metadata::configs::ShareGroupSettings;
 use chronik_state::share::dead_letter::DeadLetterSettings;
-use chronik_state::share::store::{Command, Entry, Epochs, ShareStore};
+use chronik_state::share::store::{Command, Entry, Epochs, PartitionFacts, ShareStore};
 use chronik_state::share::{
     AcknowledgeType, Acknowledgement, Acquisition, Backoff, Holder, LogBatch, Progress, SharePartition,
 };
@@ -121,7 +121,10 @@ impl World {
             ..ShareGroupSettings::default()
         };
         let mut store = ShareStore::default();
-        let entry = command(&mut store, &Command::Claim { leader_epoch: 0, initial: Progress::new(0, Vec::new()) });
+        let entry = command(
+            &mut store,
+            &Command::Claim { leader_epoch: 0, unclean: None, initial: Progress::new(0, Vec::new()) },
+        );
         World {
             random: Random::new(seed),
             statistics: Statistics::default(),
@@ -287,8 +290,10 @@ impl World {
 
     fn fail_over(&mut self) {
         self.now_ms += *self.random.pick(&[0, 200, 10_000]);
-        let entry =
-            command(&mut self.store, &Command::Claim { leader_epoch: self.leader.epochs.leader + 1, initial: None });
+        let entry = command(
+            &mut self.store,
+            &Command::Claim { leader_epoch: self.leader.epochs.leader + 1, unclean: None, initial: None },
+        );
         let skew_ms = self.random.below(SKEW_MAX_MS as u64) as i64;
         self.leader = Leader::new(&entry, &self.settings, self.now_ms, skew_ms);
         self.leader.machine.skip_to(self.log_start_offset);
@@ -378,7 +383,9 @@ impl World {
 
 /// Carries out a command, and returns the entry after it.
 fn command(store: &mut ShareStore, command: &Command) -> Entry {
-    if let Some(record) = store.decide(GROUP, PARTITION, command, 0, 1) {
+    if let Some(record) =
+        store.decide(GROUP, PARTITION, command, 0, PartitionFacts { partition_count: 1, unclean_epoch: 0 })
+    {
         store.apply(record);
     }
     store.entry(GROUP, PARTITION).expect("the first claim has created it").clone()

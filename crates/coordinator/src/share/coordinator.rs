@@ -14,7 +14,7 @@ use chronik_runtime::turn::Turns;
 use chronik_state::ids::{BrokerId, LogId, TimestampMs};
 use chronik_state::metadata::Image;
 use chronik_state::partition::leader::Proof;
-use chronik_state::share::store::{Command, Entry, ShareStore, StateRecord, unread_entries};
+use chronik_state::share::store::{Command, Entry, PartitionFacts, ShareStore, StateRecord, unread_entries};
 use chronik_wire::ErrorCode;
 use tokio::sync::Notify;
 
@@ -177,8 +177,11 @@ fn apply(
 ) -> Result<Option<Entry>, ErrorCode> {
     let (entry, _) = shard.change(thread, now_ms(), |store, output| {
         // Checked under the lock of the shard, so that no entry appears after the cleanup of its topic.
-        let count = shard.context().metadata.image().topic_by_id(id.topic).map(|topic| topic.partitions.len() as i32);
-        let record = store.decide(group_id, id, command, shard.partition.log.log_end_offset(), count.unwrap_or(0));
+        let image = shard.context().metadata.image();
+        let count = image.topic_by_id(id.topic).map(|topic| topic.partitions.len() as i32);
+        let unclean_epoch = image.partition(id.topic, id.partition).map_or(0, |partition| partition.unclean_epoch);
+        let facts = PartitionFacts { partition_count: count.unwrap_or(0), unclean_epoch };
+        let record = store.decide(group_id, id, command, shard.partition.log.log_end_offset(), facts);
         match record {
             Some(StateRecord { entry: Some(_), .. }) if count.is_none() => return Ok(None),
             Some(record) => append(&record, output).map(|()| store.apply(record))?,

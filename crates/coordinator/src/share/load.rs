@@ -8,9 +8,10 @@ use chronik_replica::partition::Partition;
 use chronik_replica::tier::TimestampSearch;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use chronik_state::metadata::Image;
 use chronik_state::metadata::configs::OffsetReset;
 use chronik_state::share::Progress;
-use chronik_state::share::store::Command;
+use chronik_state::share::store::{Command, UncleanElection};
 use chronik_wire::messages::ShareGroupDescribeRequest;
 use chronik_wire::{ApiKey, message};
 
@@ -79,8 +80,10 @@ impl LocalGroup {
         if claims.is_empty() {
             return Some(claims);
         }
+        let image = manager.metadata.image();
         let commands = claims.iter().map(|Claim { partition, leader_epoch, initial, .. }| {
-            (partition.id, Command::Claim { leader_epoch: *leader_epoch, initial: initial.clone() })
+            let unclean = unclean_election(&image, partition, *leader_epoch);
+            (partition.id, Command::Claim { leader_epoch: *leader_epoch, unclean, initial: initial.clone() })
         });
         let entries = manager.coordinator.ask(thread, &self.id, &Query::Run(commands.collect())).await.ok()?;
         let settings = manager.configs.share_group_settings(&self.id);
@@ -112,6 +115,18 @@ impl LocalGroup {
         let names = response.groups.first()?.members.iter().flat_map(|member| &member.subscribed_topic_names);
         Some(names.filter_map(|name| Some(image.topic(name)?.id)).collect())
     }
+}
+
+/// Returns the last election up to `leader_epoch` whose lost offsets have gone to other records. A mirror gets the same records again.
+fn unclean_election(image: &Image, partition: &Partition, leader_epoch: LeaderEpoch) -> Option<UncleanElection> {
+    let (id, links) = (partition.id, image.links());
+    let produced_epoch = if links.mirror(id.topic).is_some() { links.partition(id).opened_epoch? } else { 0 };
+    let unclean_epoch = image.partition(id.topic, id.partition)?.unclean_epoch;
+    (produced_epoch.max(1)..=leader_epoch).contains(&unclean_epoch).then(|| {
+        let end = partition.epoch_end_offset(unclean_epoch - 1);
+        let offset = end.map_or_else(|| partition.log.log_end_offset(), |end| end.end_offset);
+        UncleanElection { leader_epoch: unclean_epoch, offset }
+    })
 }
 
 /// Applies `share.auto.offset.reset`. Returns `None` if the offset cannot be found now.

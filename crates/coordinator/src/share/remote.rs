@@ -3,7 +3,7 @@
 use chronik_controller::client::ClusterClient;
 use chronik_controller::messages::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
 use chronik_state::ids::{BrokerId, LogId, TopicId};
-use chronik_state::share::store::{Command, Entry, Epochs};
+use chronik_state::share::store::{Command, Entry, Epochs, UncleanElection};
 
 use super::codec::{decode_entry, encode_entry};
 use super::coordinator::{Entries, Query, ShareCoordinator};
@@ -46,7 +46,7 @@ fn item_of_entry(id: LogId, entry: Option<&Entry>) -> ShareStateItem {
 
 fn item_of_command(id: LogId, command: &Command) -> ShareStateItem {
     let (action, epochs, progress) = match command {
-        Command::Claim { leader_epoch, initial } => {
+        Command::Claim { leader_epoch, initial, .. } => {
             (ShareStateAction::Claim, Epochs { state: 0, leader: *leader_epoch }, initial.as_ref())
         }
         Command::Write { epochs, progress } => (ShareStateAction::Write, *epochs, Some(progress)),
@@ -59,7 +59,14 @@ fn item_of_command(id: LogId, command: &Command) -> ShareStateItem {
         is_initial: false,
         first_partition_count: None,
     });
-    ShareStateItem { action: action.into(), leader_epoch: epochs.leader, ..item_of_entry(id, entry.as_ref()) }
+    let unclean = if let Command::Claim { unclean, .. } = command { *unclean } else { None };
+    ShareStateItem {
+        action: action.into(),
+        leader_epoch: epochs.leader,
+        unclean_epoch: unclean.map_or(0, |unclean| unclean.leader_epoch),
+        unclean_offset: unclean.map(|unclean| unclean.offset),
+        ..item_of_entry(id, entry.as_ref())
+    }
 }
 
 pub(super) fn id_of(item: &ShareStateItem) -> Option<LogId> {
@@ -70,7 +77,12 @@ fn command_of(item: &ShareStateItem) -> Option<Command> {
     let (epochs, progress) =
         decode_entry(item.entry.as_deref()).ok()?.map(|entry| (entry.epochs, entry.progress)).unzip();
     Some(match ShareStateAction::try_from(item.action).ok()? {
-        ShareStateAction::Claim => Command::Claim { leader_epoch: item.leader_epoch, initial: progress },
+        ShareStateAction::Claim => {
+            let unclean = item
+                .unclean_offset
+                .map(|offset| UncleanElection { leader_epoch: item.unclean_epoch, offset: offset.max(0) });
+            Command::Claim { leader_epoch: item.leader_epoch, unclean, initial: progress }
+        }
         ShareStateAction::Write => Command::Write { epochs: epochs?, progress: progress? },
         ShareStateAction::Reset => Command::Reset(progress?),
         ShareStateAction::Delete => Command::Delete,
@@ -90,8 +102,12 @@ mod tests {
         let range = StateRange { first_offset: 9, last_offset: 11, status };
         let progress = Progress::new(7, vec![range]).unwrap();
         for command in [
-            Command::Claim { leader_epoch: 4, initial: None },
-            Command::Claim { leader_epoch: 4, initial: Some(progress.clone()) },
+            Command::Claim {
+                leader_epoch: 4,
+                unclean: Some(UncleanElection { leader_epoch: 3, offset: 0 }),
+                initial: None,
+            },
+            Command::Claim { leader_epoch: 4, unclean: None, initial: Some(progress.clone()) },
             Command::Write { epochs: Epochs { state: 5, leader: 6 }, progress: progress.clone() },
             Command::Reset(progress),
             Command::Delete,

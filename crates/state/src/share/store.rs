@@ -31,13 +31,32 @@ pub struct Entry {
     pub first_partition_count: Option<i32>,
 }
 
+/// The last election that may have lost committed records of a partition. New records take their offsets.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct UncleanElection {
+    pub leader_epoch: LeaderEpoch,
+    /// The end of the earlier epochs in the leader's log.
+    pub offset: Offset,
+}
+
+/// The coordinator's metadata of a partition.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct PartitionFacts {
+    /// The present number of partitions of the topic.
+    pub partition_count: i32,
+    /// The epoch of the last [`UncleanElection`], or 0.
+    pub unclean_epoch: LeaderEpoch,
+}
+
 /// A request about one share partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
     /// A leader reads the progress and fences earlier leaders. `initial` is stored if there is no progress. A partition
     /// that was added after the group first read the topic starts at offset 0, also without `initial` (KAFKA-20742).
+    /// Progress from before the `unclean` election goes back to its offset.
     Claim {
         leader_epoch: LeaderEpoch,
+        unclean: Option<UncleanElection>,
         initial: Option<Progress>,
     },
     Write {
@@ -68,14 +87,13 @@ impl ShareStore {
     /// Returns the record that carries out `command`, or `None` if the command is fenced or changes nothing.
     ///
     /// A new state epoch is taken from `log_end_offset`, so that it also differs from that of a deleted entry.
-    /// `partition_count` is the present number of partitions of the topic.
     pub fn decide(
         &self,
         group_id: &str,
         partition: LogId,
         command: &Command,
         log_end_offset: Offset,
-        partition_count: i32,
+        PartitionFacts { partition_count, unclean_epoch }: PartitionFacts,
     ) -> Option<StateRecord> {
         let known_count = self.first_partition_count(group_id, partition);
         let is_added = known_count.is_some_and(|count| partition.partition >= count);
@@ -91,17 +109,24 @@ impl ShareStore {
             (Command::Claim { leader_epoch, .. }, None) if is_added => {
                 Some(create(&Progress::new(0, Vec::new())?, *leader_epoch, true))
             }
-            (Command::Claim { leader_epoch, initial }, None) => Some(create(initial.as_ref()?, *leader_epoch, true)),
-            (Command::Claim { leader_epoch, .. }, Some(stored)) => {
+            (Command::Claim { leader_epoch, initial, .. }, None) => {
+                Some(create(initial.as_ref()?, *leader_epoch, true))
+            }
+            (Command::Claim { leader_epoch, unclean, .. }, Some(stored)) => {
+                let progress = match unclean.filter(|unclean| stored.epochs.leader < unclean.leader_epoch) {
+                    Some(unclean) => stored.progress.clone().truncated(unclean.offset),
+                    None => stored.progress.clone(),
+                };
                 let epochs = Epochs { leader: stored.epochs.leader.max(*leader_epoch), ..stored.epochs };
-                Some(Entry { epochs, first_partition_count, ..stored.clone() })
+                Some(Entry { epochs, progress, first_partition_count, ..*stored })
             }
             (Command::Write { epochs, progress }, Some(stored)) if *epochs == stored.epochs => {
                 let progress = stored.progress.merged(progress);
                 Some(Entry { epochs: *epochs, progress, is_initial: false, first_partition_count })
             }
             (Command::Write { .. }, _) => return None,
-            (Command::Reset(progress), _) => Some(create(progress, 0, false)),
+            // The operator means the records that have these offsets now.
+            (Command::Reset(progress), _) => Some(create(progress, unclean_epoch, false)),
             (Command::Delete, _) => None,
         };
         (entry.as_ref() != stored).then(|| StateRecord { group_id: group_id.into(), partition, entry })
@@ -176,11 +201,17 @@ mod tests {
     struct Shard {
         store: ShareStore,
         log: Vec<StateRecord>,
+        unclean_epoch: LeaderEpoch,
+    }
+
+    fn among(partition_count: i32) -> PartitionFacts {
+        PartitionFacts { partition_count, unclean_epoch: 0 }
     }
 
     impl Shard {
         fn run(&mut self, command: Command) -> Option<(Epochs, Offset)> {
-            if let Some(record) = self.store.decide("g", PARTITION, &command, self.log.len() as i64, 1) {
+            let facts = PartitionFacts { unclean_epoch: self.unclean_epoch, ..among(1) };
+            if let Some(record) = self.store.decide("g", PARTITION, &command, self.log.len() as i64, facts) {
                 self.log.push(record.clone());
                 self.store.apply(record.clone());
                 let mut compacted = ShareStore::default();
@@ -191,7 +222,7 @@ mod tests {
         }
 
         fn claim(&mut self, leader_epoch: LeaderEpoch) -> Epochs {
-            self.run(Command::Claim { leader_epoch, initial: Some(at(10)) }).unwrap().0
+            self.run(Command::Claim { leader_epoch, unclean: None, initial: Some(at(10)) }).unwrap().0
         }
 
         fn write(&mut self, epochs: Epochs, offset: Offset) -> Option<Offset> {
@@ -206,7 +237,7 @@ mod tests {
     #[test]
     fn a_new_leader_fences_the_old_one() {
         let mut shard = Shard::default();
-        assert_eq!(shard.run(Command::Claim { leader_epoch: 1, initial: None }), None);
+        assert_eq!(shard.run(Command::Claim { leader_epoch: 1, unclean: None, initial: None }), None);
         let old = shard.claim(1);
         assert_eq!(shard.write(old, 20), Some(20));
         let new = shard.claim(2);
@@ -216,11 +247,36 @@ mod tests {
     }
 
     #[test]
+    fn progress_from_before_an_unclean_election_goes_back_once() {
+        let claim = |shard: &mut Shard, leader_epoch, offset| {
+            let unclean = Some(UncleanElection { leader_epoch: shard.unclean_epoch, offset });
+            shard.run(Command::Claim { leader_epoch, unclean, initial: None }).unwrap()
+        };
+        let mut shard = Shard::default();
+        let old = shard.claim(1);
+        shard.write(old, 50);
+        shard.unclean_epoch = 2;
+        let (new, start_offset) = claim(&mut shard, 3, 20);
+        assert_eq!((start_offset, shard.write(old, 50), shard.write(new, 30)), (20, Some(20), Some(30)));
+        assert_eq!(claim(&mut shard, 4, 20).1, 30);
+        shard.unclean_epoch = 5;
+        assert_eq!(claim(&mut shard, 5, 40).1, 30, "the group was behind the loss");
+        shard.unclean_epoch = 6;
+        shard.run(Command::Reset(at(70)));
+        assert_eq!(claim(&mut shard, 6, 0).1, 70, "a later reset stands");
+    }
+
+    #[test]
     fn only_partitions_that_were_added_after_the_first_read_start_at_0() {
         let start = |store: &mut ShareStore, group_id, partition, partition_count| {
-            let (id, claim) =
-                (LogId { partition, ..PARTITION }, Command::Claim { leader_epoch: 0, initial: Some(at(10)) });
-            store.decide(group_id, id, &claim, 0, partition_count).into_iter().for_each(|record| store.apply(record));
+            let (id, claim) = (
+                LogId { partition, ..PARTITION },
+                Command::Claim { leader_epoch: 0, unclean: None, initial: Some(at(10)) },
+            );
+            store
+                .decide(group_id, id, &claim, 0, among(partition_count))
+                .into_iter()
+                .for_each(|record| store.apply(record));
             store.entry(group_id, id).unwrap().progress.start_offset()
         };
         let mut store = ShareStore::default();
@@ -240,8 +296,9 @@ mod tests {
     fn an_added_partition_has_a_position_before_its_first_fetch() {
         let mut store = ShareStore::default();
         let mut claim = |partition, initial, partition_count| {
-            let (id, command) = (LogId { partition, ..PARTITION }, Command::Claim { leader_epoch: 0, initial });
-            let record = store.decide("g", id, &command, 0, partition_count).unwrap();
+            let (id, command) =
+                (LogId { partition, ..PARTITION }, Command::Claim { leader_epoch: 0, unclean: None, initial });
+            let record = store.decide("g", id, &command, 0, among(partition_count)).unwrap();
             store.apply(record);
             let unread = unread_entries(&store.entries_of("g"), |_| 4);
             Vec::from_iter(unread.iter().map(|(id, entry)| (id.partition, entry.progress.start_offset())))

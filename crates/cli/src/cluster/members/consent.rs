@@ -33,8 +33,8 @@ pub(super) async fn obtain(
         report = accepted(client.send(&MemberCommand { accept_data_loss: true, ..trial }).await?)?;
         print::problems(&[Problem { severity: Severity::Warning, fix: String::new(), ..problem(&loss) }]);
         print::remark(
-            "warning: new records take the offsets of lost ones, and a group beyond the new end skips them. So may a share group \
-             that loses its state. Stop the producers, and afterwards run `chronik-server group reset` for the groups concerned",
+            "warning: new records take the offsets of lost ones, and a consumer group beyond the new end may skip them. So \
+             may a share group that loses its state. Stop the producers, and afterwards run `chronik-server group reset` for the groups concerned",
         );
         if !command.accept_data_loss {
             confirm_by_word(cluster, &text, DATA_LOSS_WORD).await?;
