@@ -238,7 +238,7 @@ impl Converter {
         if is_copy {
             self.registry.check_copied(&record)?;
         }
-        if self.registry.may_be_behind && value.is_some_and(needs_latest_schema) {
+        if is_copy && self.registry.may_be_behind && value.is_some_and(needs_latest_schema) {
             return Err(Trouble::LacksSchemas);
         }
         if let Some(Keys { sample, .. }) = &mut self.keys {

@@ -13,23 +13,11 @@ use crate::tables::Tables;
 const TRANSIT_MS: i64 = 1000;
 
 impl Tables {
-    /// Returns the link that copies both the topic and the schema registry.
+    /// Returns the link that has copied the topic, and still copies the schema registry.
     pub(crate) fn link_with_schemas(&self, topic: &Topic) -> Option<&LinkConfig> {
-        let name = topic.mirror_link()?;
         let image = self.handles.metadata.image();
-        let is_copied = image.topic(SCHEMAS_TOPIC).is_none_or(|schemas| schemas.mirror_link() == Some(name));
-        self.handles.config.links.iter().find(|link| is_copied && link.name == name && link.selection.has_schemas)
-    }
-
-    /// Returns whether the registry of this cluster may give other schemas the IDs in the copied records of a mirror, also an opened one.
-    pub(crate) fn has_foreign_ids(&self, topic: &Topic) -> bool {
-        let image = self.handles.metadata.image();
-        let Some(source) = image.links().mirror(topic.id).map(|mirror| &mirror.source) else { return false };
-        match image.topic(SCHEMAS_TOPIC).and_then(|schemas| image.links().mirror(schemas.id)) {
-            Some(registry) if registry.source.cluster_id == source.cluster_id => false,
-            Some(registry) if !registry.phase.is_open() => true,
-            _ => self.handles.config.links.iter().any(|link| link.name == source.link && !link.selection.has_schemas),
-        }
+        let name = image.link_of_schemas(&topic.name)?;
+        self.handles.config.links.iter().find(|link| link.name == name && link.selection.has_schemas)
     }
 
     /// Returns whether the registry has all schemas that the source of `link` had at `time_ms`.

@@ -66,7 +66,7 @@ impl Registry {
             Some(_) => {
                 return Err(Trouble::Wait(format!(
                     "the link of these records does not copy the schema registry, so ID {id} may name another schema here than \
-                     at their source. If both are equal, name its subject with its context in chronik.table.subjects, as \
+                     at their source. If both are equal, as after `schema import`, name its subject with its context in chronik.table.subjects, as \
                      `:.:SUBJECT`. Otherwise switch the table off"
                 )));
             }

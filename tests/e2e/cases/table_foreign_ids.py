@@ -13,7 +13,15 @@ COUNTS = '{"type":"object","properties":{"count":{"type":"integer"}}}'
 
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def the_table_waits_until_an_operator_names_the_subject(cx):
-    east, west = linked(cx, skip=["schemas"])
+    waits_for_the_operator(*linked(cx, skip=["schemas"]))
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def the_table_waits_also_if_the_source_has_no_registry(cx):
+    waits_for_the_operator(*linked(cx))
+
+
+def waits_for_the_operator(east, west):
     schema_id = Registry(west.broker).register("orders-value", COUNTS, schemaType="JSON")
     for topic, is_opened in ("orders", False), ("opened", True):
         produce_all(east.producer(), east.topic(name=topic), [(None, framed(schema_id, b'{"count":1}'))])
@@ -25,3 +33,20 @@ def the_table_waits_until_an_operator_names_the_subject(cx):
         tables.configure(west.broker, topic, {"chronik.table.subjects": ":.:orders-value"})
         tables.until(west.broker, topic, state="running", rows=1, bad_rows=0)
         equal([row["count"] for row in Readers.of(west.broker).pyiceberg(topic)], [1])
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_promoted_topic_waits_for_the_copy_of_its_schema(cx):
+    east, west = linked(cx)
+    Registry(east.broker).register("other-value", '{"type":"object"}', schemaType="JSON")
+    west.wait_for_state("__schemas", "COPYING")
+    west.link("pause", "__schemas")
+    west.wait_for_state("__schemas", "PAUSED")
+    schema_id = Registry(east.broker).register("orders-value", COUNTS, schemaType="JSON")
+    produce_all(east.producer(), east.topic(name="orders"), [(None, framed(schema_id, b'{"count":1}'))])
+    wait_until_equal(east, west, "orders")
+    west.link("promote", "orders")
+    tables.configure(west.broker, "orders", {"chronik.table": "append", "chronik.table.interval.ms": "50"})
+    assert "has not copied the schemas" in tables.until(west.broker, "orders", state="waiting", rows=0)["reason"]
+    west.link("resume", "__schemas")
+    tables.until(west.broker, "orders", state="running", rows=1, bad_rows=0)

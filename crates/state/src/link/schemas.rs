@@ -1,4 +1,4 @@
-//! The subjects of a mirror. The copy of a schema registry keeps the names of the source, and a mirror may have a prefix.
+//! The schemas of a mirror. The copy of a schema registry keeps the names of the source, and a mirror may have a prefix.
 
 use super::mirror::Mirror;
 use crate::metadata::Image;
@@ -17,6 +17,25 @@ impl Image {
         let copies = self.links().mirrors().filter(|(_, mirror)| mirror.source.topic == alias);
         let mut names = copies.filter_map(|(id, _)| Some(&*self.topic_by_id(id)?.name));
         names.find(|name| self.subject_alias(name).is_some())
+    }
+
+    /// Returns whether the IDs in the copied records of a mirror, also an opened one, may name other schemas in this cluster.
+    ///
+    /// Only a registry that is or was a copy from the same source is known to agree. Once it is opened, its new IDs follow a gap.
+    pub fn has_foreign_schema_ids(&self, topic: &str) -> bool {
+        let registry = self.mirror_named(SCHEMAS_TOPIC).map(|registry| &registry.source.cluster_id);
+        self.mirror_named(topic).is_some_and(|mirror| registry != Some(&mirror.source.cluster_id))
+    }
+
+    /// Returns the link that may still bring schemas for the records of a topic. It copies the registry and the topic independently,
+    /// and either can be opened first.
+    pub fn link_of_schemas(&self, topic: &str) -> Option<&str> {
+        let mirror = self.mirror_named(topic)?;
+        let is_copied = match self.topic(SCHEMAS_TOPIC) {
+            Some(registry) => registry.mirror_link() == Some(&mirror.source.link),
+            None => !mirror.phase.is_open(),
+        };
+        is_copied.then_some(&mirror.source.link)
     }
 
     fn mirror_named(&self, topic: &str) -> Option<&Mirror> {
