@@ -396,3 +396,14 @@ def metadata_leaders_remove_themselves_down_to_one_node_which_grows_again(cx):
     cluster.wait_until_even(topic)
     all_views_agree(cx, cluster)
     equal(records_of(cx, topic), records, "records")
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=240)
+def the_throttle_of_a_removal_replaces_that_of_an_earlier_move(cx):
+    cluster = ElasticCluster(cx).start()
+    topic, records = filled_topic(cx, cluster, [1], size=LARGE_RECORD_BYTES)
+    commands.run(cx, "setting", "set", "--broker", 1, "leader.replication.throttled.rate=1024")
+    cluster.command("remove-node", 1, "--fewer-copies", *FULL_SPEED, "--timeout", "100s", of=cluster[2])
+    cluster.nodes.remove(cluster[1])
+    equal(records_of(cx, topic), records, "records")

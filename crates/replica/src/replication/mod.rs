@@ -244,9 +244,10 @@ impl Replication {
         let layers = [image.broker_configs(&config.node_id.to_string()), image.broker_configs("")];
         let rate = layers.into_iter().find_map(|configs| configs.get(CATCH_UP_RATE)?.trim().parse().ok());
         let cluster = config.cluster.as_ref().filter(|_| image.has_member_changes());
-        let of_moves =
-            cluster.map(|cluster| image.rebalance().throttle_bytes_per_second.unwrap_or(cluster.move_bytes_per_second));
-        self.catch_up_rate.store(rate.into_iter().chain(of_moves).min().unwrap_or(u64::MAX), Ordering::Relaxed);
+        // The `--throttle` of the cluster's own moves comes first, because an earlier move may have left its rate behind.
+        let given = cluster.and_then(|_| image.rebalance().throttle_bytes_per_second);
+        let configured = rate.into_iter().chain(cluster.map(|cluster| cluster.move_bytes_per_second)).min();
+        self.catch_up_rate.store(given.or(configured).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// Takes over the brokers of `image`: their addresses, epochs and fencing.
