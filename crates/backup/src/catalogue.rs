@@ -93,11 +93,11 @@ pub async fn manifest(repository: &Repository, id: Option<&str>) -> Result<Manif
     Ok(repository.manifest(&found.ok_or_else(|| no_backup(repository, id.unwrap_or_default()))?).await?)
 }
 
-/// Reads the backups that a restore takes for the topics outside of the scope of the `newest` one.
+/// Reads the backups that a restore takes for the topics outside of the scope of the `newest` one. Like a restore, it fails if
+/// any summary is unreadable.
 pub async fn of_other_topics(repository: &Repository, newest: &Summary) -> Result<Vec<Manifest>, Error> {
-    let mut manifests = Vec::new();
+    let (mut manifests, mut summaries) = (Vec::new(), Catalogue::load(repository).await?.complete()?);
     if !Patterns::new(&newest.selection).covers("*") {
-        let mut summaries = Catalogue::load(repository).await?.complete()?;
         summaries.retain(|other| other.cluster_id == newest.cluster_id && other.selection != newest.selection);
         let catalogue = Catalogue { summaries, ..Catalogue::default() };
         let mut newer = newest.selection.clone();

@@ -211,6 +211,19 @@ def backups_share_chunks_and_damage_is_named(cx):
 
 
 @case(fresh=True, only_chronik=True)
+def verify_fails_for_an_older_manifest_that_stops_a_restore(cx):
+    backups, topic = Backups(cx, store := Directory(cx)), cx.topic()
+    for _ in range(2):
+        fill(cx, topic, 1)
+        newest = backups("create")["backup"]
+    older = min(store.keys("backups/manifests/"))
+    store.write(older, b"")
+    for command in (["restore", "--prefix", "a."], ["verify"]):
+        assert older in backups.run(*command, code=FAILED).error
+    equal(backups("verify", newest)["result"], "intact")
+
+
+@case(fresh=True, only_chronik=True)
 def a_clock_that_was_ahead_makes_a_point_in_time_incomplete(cx):
     backups, topic, producer = Backups(cx, Directory(cx)), cx.topic(), cx.producer()
     until_ms = int(time.time() * 1000) - 600_000
