@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use chronik_config::{Code, Problem};
-use chronik_node::{CompactError, Damage, Examined, repair_stopped};
+use chronik_node::{CompactError, Damage, Examined, GiveUp, repair_stopped};
 use clap::Args;
 use serde_json::json;
 
@@ -20,15 +20,18 @@ pub(crate) struct RepairArguments {
     /// Data directory of the node [env: CHRONIK_DATA_DIR] [default: ./data]
     #[arg(short, long, value_name = "DIR")]
     pub(crate) data_dir: Option<String>,
-    /// Give up all damaged records of the node, so that consumers skip their offsets
+    /// Give up the damaged records that no other replica has, so that consumers skip their offsets
     #[arg(long)]
     accept_data_loss: bool,
+    /// Also give up those that another replica may have. This replica never fetches them again
+    #[arg(long, requires = "accept_data_loss")]
+    force: bool,
     #[command(flatten)]
     output: OutputArgument,
 }
 
 pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
-    let RepairArguments { config, data_dir, accept_data_loss, output } = arguments;
+    let RepairArguments { config, data_dir, accept_data_loss, force, output } = arguments;
     let node = NodeArguments { config: config.clone(), data_dir: data_dir.clone(), ..NodeArguments::default() };
     let config = match crate::configuration::load(&node, old) {
         Ok(loaded) => loaded.node,
@@ -38,9 +41,20 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
         return not_ours("repair", &config.data_dir, owner);
     }
     crate::file_modes::restrict_new_files();
-    let (problem, exit) = match repair_stopped(&config, *accept_data_loss, &announce) {
+    let give_up = match (accept_data_loss, force) {
+        (false, _) => GiveUp::Nothing,
+        (true, false) => GiveUp::Lost,
+        (true, true) => GiveUp::All,
+    };
+    let (problem, exit) = match repair_stopped(&config, give_up, &announce) {
         Ok(examined) => {
             tell(&examined, output.output);
+            if *force && examined.damaged.iter().any(|damage| !damage.discarded.is_empty()) {
+                print::remark(
+                    "warning: this node does not fetch those offsets again, and its replica counts as whole. If another replica \
+                     has them, move the partition off this node with `chronik-server cluster move`, before this node leads it",
+                );
+            }
             if *accept_data_loss && !examined.wal_losses.is_empty() && examined.has_followers {
                 print::remark(
                     "warning: the followers may have these records, and delete them when this leader starts. To keep them, \
@@ -52,16 +66,11 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
                 print::problems(&failures.iter().map(|failure| unrepaired(failure)).collect::<Vec<_>>());
                 return Exit::Failed;
             }
-            if *accept_data_loss || found.is_empty() {
-                return Exit::Done;
+            match found.iter().filter(|damage| damage.is_left).count() {
+                0 => return Exit::Done,
+                count if *accept_data_loss => (left_to_replicas(count), Exit::Refused),
+                count => (needs_consent(count), Exit::Refused),
             }
-            let problem = Problem::error(Code::Damaged, format!("damaged segments: {}", found.len()))
-                .why("their records can be lost for good, so they are given up only with --accept-data-loss")
-                .fix(
-                    "if another replica has the records, start the node: it copies them. Otherwise put the files \
-                     back from a backup, or repeat the command with --accept-data-loss",
-                );
-            (problem, Exit::Refused)
         }
         Err(CompactError::InUse(path)) => {
             let problem = Problem::error(Code::DirectoryInUse, format!("{} is in use", path.display()))
@@ -73,6 +82,24 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
     };
     print::problems(&[problem]);
     exit
+}
+
+fn needs_consent(segments: usize) -> Problem {
+    Problem::error(Code::Damaged, format!("damaged segments: {segments}"))
+        .why("their records can be lost for good, so they are given up only with --accept-data-loss")
+        .fix(
+            "if another replica has the records, start the node: it copies them. Otherwise put the files \
+             back from a backup, or repeat the command with --accept-data-loss",
+        )
+}
+
+fn left_to_replicas(segments: usize) -> Problem {
+    Problem::error(Code::Damaged, format!("damaged segments that were not given up: {segments}"))
+        .why("another replica may have their records, and this one would count as whole without them")
+        .fix(
+            "start the node: it copies them. If it logs `no other replica has them`, stop it and repeat the command. \
+             If the other replicas are gone for good, add --force",
+        )
 }
 
 fn announce(cause: &str, lost: &[std::ops::Range<i64>], is_doubtful: bool) {
@@ -142,11 +169,5 @@ fn tell(examined: &Examined, output: Output) {
         discarded
             .iter()
             .for_each(|lost| print::out(&format!("  gave up offsets {} to {}\n", lost.start, lost.end - 1)));
-    }
-    if found.iter().any(|damage| !damage.discarded.is_empty()) {
-        print::remark(
-            "warning: this node does not fetch those offsets again, and its replica counts as whole. If another replica has them, \
-             move the partition off this node with `chronik-server cluster move`, before this node leads it",
-        );
     }
 }

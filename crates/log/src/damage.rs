@@ -1,9 +1,11 @@
 //! Segments with bytes on the disk that are not what was written: found by whoever reads them, and kept in mind until they are mended.
 //!
-//! The list survives a restart in `metadata/damaged`, see `docs/format.md`. The file is a hint: without it the damage is found again.
+//! The list survives a restart in `metadata/damaged`, and the offsets that no replica has in `metadata/damaged-everywhere`; see
+//! `docs/format.md`. The files are hints: without them the damage is found again.
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -14,10 +16,10 @@ use parking_lot::Mutex;
 use crate::disk::{Disk, OpenMode};
 
 const DIRECTORY: &str = "metadata";
-const NAME: &str = "damaged";
-const MAGIC: [u8; 8] = *b"CHKDAMGD";
-/// Topic id, partition, base offset of the segment.
-const ENTRY_BYTES: usize = 16 + 4 + 8;
+/// Each entry has the base offset of a segment.
+const SEGMENTS: ListFile<1> = ListFile { name: "damaged", magic: *b"CHKDAMGD" };
+/// Each entry has the base offset of a segment, and the start and the end of offsets in it.
+const LOST_OFFSETS: ListFile<3> = ListFile { name: "damaged-everywhere", magic: *b"CHKDMGEV" };
 /// The file does not grow beyond this many segments: a disk with more is to be replaced.
 const ENTRIES_MAX: usize = 10_000;
 
@@ -40,12 +42,16 @@ impl DamagedSegment {
     }
 }
 
+type LostOffsets = BTreeMap<(LogId, Offset), Vec<Range<Offset>>>;
+
 /// All damaged segments of a node.
 #[derive(Default)]
 pub(crate) struct Damages {
     /// How many there are: nothing is looked up while there are none.
     count: AtomicUsize,
     segments: Mutex<BTreeMap<(LogId, Offset), DamagedSegment>>,
+    /// The damaged offsets of some of these segments, after all other replicas have lacked them too.
+    lost_offsets: Mutex<LostOffsets>,
     /// The file does not say what is known.
     is_unsaved: AtomicBool,
     /// Called after a segment is added.
@@ -55,10 +61,17 @@ pub(crate) struct Damages {
 impl Damages {
     /// Reads the file that the last run left. One that cannot be read says nothing.
     pub(crate) fn load(&self, disk: &dyn Disk, data_directory: &Path) {
-        let found = read(disk, &data_directory.join(DIRECTORY)).unwrap_or_default();
+        let directory = data_directory.join(DIRECTORY);
+        let found = SEGMENTS.read(disk, &directory).unwrap_or_default();
+        let lost = LOST_OFFSETS.read(disk, &directory).unwrap_or_default();
         let mut segments = self.segments.lock();
-        segments.extend(found.into_iter().map(|(log, base)| ((log, base), DamagedSegment::found(log, base))));
+        segments.extend(found.into_iter().map(|(log, [base])| ((log, base), DamagedSegment::found(log, base))));
         self.count.store(segments.len(), Ordering::Release);
+        for (log, [base, start, end]) in
+            lost.into_iter().filter(|(log, [base, ..])| segments.contains_key(&(*log, *base)))
+        {
+            self.lost_offsets.lock().entry((log, base)).or_default().push(start..end);
+        }
     }
 
     /// Sets the function that [`Damages::note`] calls for each new segment. Only the first call has an effect.
@@ -89,6 +102,7 @@ impl Damages {
     pub(crate) fn forget(&self, log: LogId, base: Offset) {
         let mut segments = self.segments.lock();
         if segments.remove(&(log, base)).is_some() {
+            self.lost_offsets.lock().remove(&(log, base));
             self.changed(segments.len());
         }
     }
@@ -98,6 +112,18 @@ impl Damages {
         if let Some(known) = self.segments.lock().get_mut(&(log, base)) {
             known.is_lost = is_lost;
         }
+    }
+
+    pub(crate) fn set_lost_offsets(&self, log: LogId, base: Offset, offsets: Vec<Range<Offset>>) {
+        let mut lost = self.lost_offsets.lock();
+        if lost.get(&(log, base)).map_or(&[][..], Vec::as_slice) != offsets {
+            lost.insert((log, base), offsets);
+            self.is_unsaved.store(true, Ordering::Release);
+        }
+    }
+
+    pub(crate) fn lost_offsets(&self, log: LogId, base: Offset) -> Vec<Range<Offset>> {
+        self.lost_offsets.lock().get(&(log, base)).cloned().unwrap_or_default()
     }
 
     pub(crate) fn set_unreplicated(&self, log: LogId, base: Offset, is_unreplicated: bool) {
@@ -136,8 +162,15 @@ impl Damages {
         if !self.is_unsaved.swap(false, Ordering::AcqRel) {
             return Ok(());
         }
-        let keys: Vec<_> = self.segments.lock().keys().copied().collect();
-        let written = write(disk, &data_directory.join(DIRECTORY), &keys);
+        let keys: Vec<_> = self.segments.lock().keys().map(|(log, base)| (*log, [*base])).collect();
+        let mut lost = Vec::new();
+        for ((log, base), ranges) in &*self.lost_offsets.lock() {
+            lost.extend(ranges.iter().map(|offsets| (*log, [*base, offsets.start, offsets.end])));
+        }
+        lost.truncate(ENTRIES_MAX);
+        let directory = data_directory.join(DIRECTORY);
+        let written =
+            LOST_OFFSETS.write(disk, &directory, &lost).and_then(|()| SEGMENTS.write(disk, &directory, &keys));
         if written.is_err() {
             self.is_unsaved.store(true, Ordering::Release);
         }
@@ -150,51 +183,64 @@ impl Damages {
     }
 }
 
-fn write(disk: &dyn Disk, directory: &Path, segments: &[(LogId, Offset)]) -> io::Result<()> {
-    let path = directory.join(NAME);
-    if segments.is_empty() {
-        return match disk.remove(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => disk.sync_directory(directory),
-        };
-    }
-    let mut bytes = MAGIC.to_vec();
-    for (log, base) in segments {
-        bytes.extend_from_slice(&log.topic.0);
-        bytes.extend_from_slice(&log.partition.to_be_bytes());
-        bytes.extend_from_slice(&base.to_be_bytes());
-    }
-    let checksum = crc32c::crc32c(&bytes);
-    bytes.extend_from_slice(&checksum.to_be_bytes());
-    let temporary = directory.join(format!("{NAME}.tmp"));
-    let file = disk.open(&temporary, OpenMode::Write)?;
-    file.set_length(0)?;
-    file.write_at(&[IoSlice::new(&bytes)], 0)?;
-    file.sync()?;
-    disk.rename(&temporary, &path)?;
-    disk.sync_directory(directory)
+/// A file whose entries each have a log and `N` offsets.
+struct ListFile<const N: usize> {
+    name: &'static str,
+    magic: [u8; 8],
 }
 
-fn read(disk: &dyn Disk, directory: &Path) -> Option<Vec<(LogId, Offset)>> {
-    let file = disk.open(&directory.join(NAME), OpenMode::Read).ok()?;
-    let length = usize::try_from(file.length().ok()?)
-        .ok()
-        .filter(|length| *length <= MAGIC.len() + ENTRIES_MAX * ENTRY_BYTES + 4)?;
-    let mut bytes = vec![0; length];
-    if file.read_at(&mut bytes, 0).ok()? != length {
-        return None;
+impl<const N: usize> ListFile<N> {
+    /// Topic id, partition, offsets.
+    const ENTRY_BYTES: usize = 16 + 4 + 8 * N;
+
+    fn write(&self, disk: &dyn Disk, directory: &Path, entries: &[(LogId, [Offset; N])]) -> io::Result<()> {
+        let path = directory.join(self.name);
+        if entries.is_empty() {
+            return match disk.remove(&path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+                _ => disk.sync_directory(directory),
+            };
+        }
+        let mut bytes = self.magic.to_vec();
+        for (log, offsets) in entries {
+            bytes.extend_from_slice(&log.topic.0);
+            bytes.extend_from_slice(&log.partition.to_be_bytes());
+            bytes.extend(offsets.iter().flat_map(|offset| offset.to_be_bytes()));
+        }
+        let checksum = crc32c::crc32c(&bytes);
+        bytes.extend_from_slice(&checksum.to_be_bytes());
+        let temporary = directory.join(format!("{}.tmp", self.name));
+        let file = disk.open(&temporary, OpenMode::Write)?;
+        file.set_length(0)?;
+        file.write_at(&[IoSlice::new(&bytes)], 0)?;
+        file.sync()?;
+        disk.rename(&temporary, &path)?;
+        disk.sync_directory(directory)
     }
-    let (content, checksum) = bytes.split_last_chunk::<4>()?;
-    let entries = content.strip_prefix(&MAGIC)?;
-    if u32::from_be_bytes(*checksum) != crc32c::crc32c(content) || !entries.len().is_multiple_of(ENTRY_BYTES) {
-        return None;
+
+    fn read(&self, disk: &dyn Disk, directory: &Path) -> Option<Vec<(LogId, [Offset; N])>> {
+        let file = disk.open(&directory.join(self.name), OpenMode::Read).ok()?;
+        let length = usize::try_from(file.length().ok()?)
+            .ok()
+            .filter(|length| *length <= self.magic.len() + ENTRIES_MAX * Self::ENTRY_BYTES + 4)?;
+        let mut bytes = vec![0; length];
+        if file.read_at(&mut bytes, 0).ok()? != length {
+            return None;
+        }
+        let (content, checksum) = bytes.split_last_chunk::<4>()?;
+        let entries = content.strip_prefix(&self.magic)?;
+        if u32::from_be_bytes(*checksum) != crc32c::crc32c(content) || !entries.len().is_multiple_of(Self::ENTRY_BYTES)
+        {
+            return None;
+        }
+        let entry = |bytes: &[u8]| {
+            let topic = TopicId(*bytes.first_chunk().expect("an entry"));
+            let partition = i32::from_be_bytes(bytes[16..20].try_into().expect("4 bytes"));
+            let offset = |index: usize| i64::from_be_bytes(*bytes[20 + 8 * index..].first_chunk().expect("8 bytes"));
+            (LogId { topic, partition }, std::array::from_fn(offset))
+        };
+        Some(entries.chunks_exact(Self::ENTRY_BYTES).map(entry).collect())
     }
-    let entry = |bytes: &[u8]| {
-        let topic = TopicId(*bytes.first_chunk().expect("an entry"));
-        let partition = i32::from_be_bytes(bytes[16..20].try_into().expect("4 bytes"));
-        (LogId { topic, partition }, i64::from_be_bytes(bytes[20..].try_into().expect("8 bytes")))
-    };
-    Some(entries.chunks_exact(ENTRY_BYTES).map(entry).collect())
 }
 
 #[cfg(test)]
@@ -225,12 +271,14 @@ mod tests {
         };
         let damages = load();
         assert!(damages.note(LOG, 5) && damages.note(LOG, 9) && !damages.note(LOG, 5));
+        damages.set_lost_offsets(LOG, 9, vec![9..11, 14..15]);
         damages.save(&RealDisk, directory.path()).unwrap();
         let again = load();
+        assert_eq!([5, 9].map(|base| again.lost_offsets(LOG, base)), [vec![], vec![9..11, 14..15]]);
         assert_eq!(again.all(), damages.all());
         assert!(again.is_damaged(LOG) && !again.is_damaged(LogId { partition: 2, ..LOG }));
 
-        let path = directory.path().join(DIRECTORY).join(NAME);
+        let path = directory.path().join(DIRECTORY).join(SEGMENTS.name);
         let good = std::fs::read(&path).unwrap();
         for at in 0..good.len() {
             let mut bad = good.clone();
@@ -244,6 +292,6 @@ mod tests {
         assert!(!again.is_damaged(LOG), "what is lost is no reason to wait for another replica");
         again.forget(LOG, 9);
         again.save(&RealDisk, directory.path()).unwrap();
-        assert!(!path.exists());
+        assert!(!path.exists() && !path.with_file_name(LOST_OFFSETS.name).exists());
     }
 }

@@ -262,6 +262,16 @@ impl Storage {
         self.shared.damages.set_lost(log, base, is_lost);
     }
 
+    /// Notes the damaged offsets of a segment that all other replicas lack too.
+    pub fn set_lost_offsets(&self, log: LogId, base: Offset, offsets: Vec<std::ops::Range<Offset>>) {
+        self.shared.damages.set_lost_offsets(log, base, offsets);
+    }
+
+    /// Returns the offsets of [`Storage::set_lost_offsets`], also those of the last run.
+    pub fn lost_offsets(&self, log: LogId, base: Offset) -> Vec<std::ops::Range<Offset>> {
+        self.shared.damages.lost_offsets(log, base)
+    }
+
     /// Sets [`DamagedSegment::is_unreplicated`].
     pub fn set_unreplicated(&self, log: LogId, base: Offset, is_unreplicated: bool) {
         self.shared.damages.set_unreplicated(log, base, is_unreplicated);

@@ -74,6 +74,6 @@ pub use gateway::{Caller, Gateway};
 pub use metrics::{Detail, Kind, Logging, METRICS, Metric, ProcessUsage, Stability};
 pub use node::Ready;
 pub use observe::{Observer, Reason};
-pub use offline::{Examined, compact_running, compact_stopped, repair_stopped, unusable_directories};
+pub use offline::{Examined, GiveUp, compact_running, compact_stopped, repair_stopped, unusable_directories};
 pub use report::{ClusterReport, NodeReport, OwnReport};
 pub use run::run;

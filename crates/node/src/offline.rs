@@ -11,15 +11,27 @@ use chronik_log::{
     AcceptedLoss, Identity, Recovered, Storage, StorageError, StorageOptions, WalLoss, find_wal_directory,
     wal_file_bytes,
 };
-use chronik_replica::repair::offline::{Announce, BeforeDiscard, Damage, find_damage};
+use chronik_replica::repair::offline::{Announce, BeforeDiscard, Consent, Damage, find_damage};
 use chronik_replica::upkeep::compact::{Compaction, WalUse, wal_use};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::settings::Settings;
+use chronik_state::ids::LogId;
 use chronik_state::metadata::topic_name::TRANSACTION_STATE;
 
 use crate::error::{CompactError, StartError};
 use crate::{control_socket, directory};
+
+/// The damaged records that `repair` gives up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GiveUp {
+    /// It only lists them.
+    Nothing,
+    /// Those of a partition's only replica, and those that the running node has found on no other replica.
+    Lost,
+    /// Also those that another replica may have.
+    All,
+}
 
 /// The findings of `repair`.
 #[derive(Debug)]
@@ -84,12 +96,13 @@ pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
     Ok(Compaction { node_id: identity.node_id, before, after, topics: None, duration: began.elapsed() })
 }
 
-/// Checks all records and the metadata of a stopped node. With `discards`, empty batches replace the damaged ones, and
-/// the write-ahead log ends before its damage.
+/// Checks all records and the metadata of a stopped node. Empty batches replace the records that it gives up, and
+/// the write-ahead log then ends before its damage.
 ///
 /// # Errors
 /// [`CompactError`]; all intact records of segments are there in any case.
-pub fn repair_stopped(config: &Config, discards: bool, announce: &Announce<'_>) -> Result<Examined, CompactError> {
+pub fn repair_stopped(config: &Config, give_up: GiveUp, announce: &Announce<'_>) -> Result<Examined, CompactError> {
+    let discards = give_up != GiveUp::Nothing;
     let (disk, identity) = identify(config)?;
     let open = |accepted_loss| open_stopped(Arc::clone(&disk), config, accepted_loss);
     let mut opened = open(AcceptedLoss::Nothing);
@@ -119,10 +132,15 @@ pub fn repair_stopped(config: &Config, discards: bool, announce: &Announce<'_>) 
         }
         Ok(discarder)
     };
-    let (mut damaged, mut failures) = find_damage(&storage, &config.data_dir, discards, before_discard, announce);
+    let asks_replicas = &|log: LogId| {
+        let partition = image.as_ref().ok().and_then(|image| image.partition(log.topic, log.partition));
+        give_up == GiveUp::Lost && partition.is_some_and(|held| held.replicas.iter().any(|id| *id != identity.node_id))
+    };
+    let consent = discards.then_some(Consent { asks_replicas, before_discard, announce });
+    let (mut damaged, mut failures) = find_damage(&storage, &config.data_dir, consent.as_ref());
     let mut wal_losses = Vec::from_iter(recovered.wal_loss);
     for Directory { path, storage, recovered, .. } in &stores.open[1..] {
-        let (found, failed) = find_damage(storage, path, discards, before_discard, announce);
+        let (found, failed) = find_damage(storage, path, consent.as_ref());
         damaged.extend(found);
         failures.extend(failed.into_iter().chain(storage.close(now_ms()).err().map(|error| error.to_string())));
         wal_losses.extend(recovered.wal_loss.clone());

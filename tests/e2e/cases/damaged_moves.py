@@ -110,3 +110,58 @@ def the_only_intact_copy_is_neither_dropped_nor_given_up(cx):
     cluster[1].start()
     eventually(lambda: wire.fetch_from_replica(cluster[3].port, topic, 0, 1)[0] == 0, "node 3 is repaired", timeout_s=60)
     equal([record.value for record in records(cx, topic)], VALUES)
+
+
+def stop_and_repair(cx, node, *flags, code=0):
+    node.stop()
+    return commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", *flags, bootstrap=False, code=code)
+
+
+def keep_only_node_3(cx, topic):
+    move = ["cluster", "move", "-t", topic, "-p", 0, "--to", 3, "--yes"]
+    eventually(lambda: commands.run(cx, *move, code=None).code == 0, "node 3 is repaired, and has the only replica", timeout_s=100)
+
+
+def break_values(cx, node, *values):
+    commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
+    node.stop()
+    for path in (node.data_dir / "topics").rglob("*.log"):
+        for value in values:
+            path.write_bytes(path.read_bytes().replace(value, value.upper()))
+
+
+@case(nodes=3, only_chronik=True, timeout_s=240)
+def a_repair_gives_up_no_record_that_another_replica_has(cx):
+    node = cx.cluster[3]
+    alone, copied = written_topic(cx, [3]), written_topic(cx, [1, 3])
+    break_values(cx, node, VALUES[1])
+    refused = stop_and_repair(cx, node, code=commands.REFUSED)
+    assert "damaged segments that were not given up: 1" in refused.error, refused
+    node.start()
+    keep_only_node_3(cx, copied)
+    equal([[record.value for record in records(cx, topic)] for topic in (alone, copied)], [VALUES[::2], VALUES])
+
+
+@case(nodes=3, only_chronik=True, timeout_s=240)
+def the_replica_with_less_damage_gives_up_first(cx):
+    cluster, topic = cx.cluster, written_topic(cx, [1, 3])
+    break_values(cx, cluster[1], VALUES[1]), break_values(cx, cluster[3], *VALUES[1:])
+    cluster.come_back([cluster[1], cluster[3]])
+    eventually(lambda: "Node 1 has later ones" in cluster[3].log_tail(1000), "node 3 has asked for the records", timeout_s=100)
+    eventually(lambda: "no other replica has them" in cluster[1].log_tail(1000), "so has node 1", timeout_s=100)
+    stop_and_repair(cx, cluster[3], code=commands.REFUSED)
+    stop_and_repair(cx, cluster[1])
+    cluster.come_back([cluster[1], cluster[3]])
+    keep_only_node_3(cx, topic)
+    equal([record.value for record in records(cx, topic)], VALUES[::2])
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=240)
+def a_forced_repair_asks_no_replica(cx):
+    topic = written_topic(cx, [3, 1])
+    cx.cluster[1].stop()
+    damage(cx.cluster[3])
+    assert "counts as whole" in stop_and_repair(cx, cx.cluster[3], "--force").error
+    cx.cluster[3].start()
+    equal([record.value for record in records(cx, topic)], VALUES[::2])

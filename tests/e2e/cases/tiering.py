@@ -123,6 +123,26 @@ def aborted_records_are_skipped(cx):
 
 
 @tiering_case
+def damaged_records_are_mended_from_the_store(cx):
+    """The earlier local records stay, because the store may have lost them."""
+    node, store, topic = in_directory(cx, {"local.retention.bytes": "-2"})
+    topic.write(3 * SEGMENT)
+    topic.until(LATEST_TIERED, lambda offset: offset > SEGMENT)
+    node.stop()
+    for key in topic.keys():
+        if value(0) in store.read(key):
+            store.delete(key)
+    segment = sorted((node.data_dir / "topics" / topic.id / "0").glob("*.log"))[1]
+    intact = segment.read_bytes()
+    segment.write_bytes(intact.replace(value(SEGMENT), bytes(len(value(SEGMENT)))))
+    node.start()
+    topic.until_readable(SEGMENT)
+    equal(topic.offset(EARLIEST_LOCAL), 0)
+    assert segment.read_bytes() == intact
+    topic.check()
+
+
+@tiering_case
 def a_repair_keeps_the_commit_of_tiered_records(cx):
     """A replica that starts from the store has their transaction open, and would wait for its marker."""
     node, _, topic = in_directory(cx)

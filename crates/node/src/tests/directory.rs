@@ -71,7 +71,8 @@ fn repair_does_not_call_damaged_metadata_intact() {
     for file in [segment.as_str(), "metadata/vote"] {
         let data_dir = tempfile::tempdir().unwrap();
         (0..2).for_each(|_| start_and_stop(data_dir.path()));
-        let failures = || crate::repair_stopped(&config(data_dir.path()), true, &|_, _, _| ()).unwrap().failures;
+        let failures =
+            || crate::repair_stopped(&config(data_dir.path()), crate::GiveUp::Lost, &|_, _, _| ()).unwrap().failures;
         assert!(failures().is_empty());
         let mut bytes = std::fs::read(data_dir.path().join(file)).unwrap();
         bytes[30] ^= 1;
@@ -85,6 +86,7 @@ fn repair_names_committed_metadata_that_is_lost() {
     let data_dir = tempfile::tempdir().unwrap();
     start_and_stop(data_dir.path());
     CommittedIndex::open(&RealDisk, data_dir.path()).unwrap().note(99, true).unwrap();
-    let failures = crate::repair_stopped(&config(data_dir.path()), true, &|_, _, _| ()).unwrap().failures;
+    let failures =
+        crate::repair_stopped(&config(data_dir.path()), crate::GiveUp::Lost, &|_, _, _| ()).unwrap().failures;
     assert!(failures.concat().contains("entry 99 was committed"), "{failures:?}");
 }

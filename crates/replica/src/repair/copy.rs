@@ -7,13 +7,14 @@ use chronik_state::ids::{LeaderEpoch, Offset};
 use chronik_state::partition::compaction::CopySource;
 
 use super::RepairHandles;
-use super::peer::{self, Answer, Records, Route};
+use super::peer::{Answer, Records};
+use super::source::Source;
 
-/// One step of a repair from one replica.
+/// One step of a repair from one source.
 pub(super) struct Transfer<'a> {
     pub(super) handles: &'a RepairHandles,
     pub(super) log: &'a PartitionLog,
-    pub(super) route: &'a Route,
+    pub(super) source: &'a Source,
     pub(super) leader_epoch: LeaderEpoch,
     /// See [`RepairTerms::shared_end_offset`].
     pub(super) shared_end_offset: Offset,
@@ -39,13 +40,13 @@ impl Transfer<'_> {
     async fn complete(&self, mut copy: SegmentCopy<'_>, first: &Records) -> Result<(), CompactError> {
         let mut source = self.source_of(first);
         while let Some(offset) = copy.next_offset() {
-            match peer::fetch(self.handles, self.route, self.log.id(), offset).await {
-                Ok(Answer::Records(records)) => {
+            match self.source.fetch(self.handles, self.log, offset).await {
+                Answer::Records(records) => {
                     copy.extend(&records.bytes)?;
                     source = self.source_of(&records).or(source);
                 }
-                Ok(Answer::None) => return Err(CompactError::Unlike),
-                Ok(Answer::Behind | Answer::Later) | Err(_) => return Err(CompactError::Interrupted),
+                Answer::None => return Err(CompactError::Unlike),
+                Answer::Behind | Answer::Later => return Err(CompactError::Interrupted),
             }
         }
         if let Some(source) = source {

@@ -14,9 +14,11 @@
 mod copy;
 mod inventory;
 mod leader;
+mod lost;
 pub mod offline;
 mod peer;
 mod scrub;
+mod source;
 mod verify;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,7 +42,6 @@ use chronik_state::ids::{BrokerId, LogId, Offset};
 use chronik_state::metadata::Partition;
 use chronik_state::partition::compaction::truncation_drops_log;
 use chronik_state::partition::damage::waits_for_mending;
-use chronik_state::tier::{Retention, Span};
 use tokio::sync::Notify;
 use tracing::{debug, error, info, warn};
 
@@ -51,6 +52,7 @@ use copy::Transfer;
 use inventory::Inventory;
 use peer::Answer;
 use scrub::Scrub;
+use source::Source;
 use verify::Verifier;
 pub use peer::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
 
@@ -155,10 +157,11 @@ struct Attempt {
     /// All before this is known to be whole.
     place: Place,
     is_logged: bool,
-    /// The nodes that had damaged records.
-    sources: BTreeSet<BrokerId>,
-    /// The last warning for each node. A retry that fails for the same reason logs nothing.
-    warnings: BTreeMap<BrokerId, String>,
+    /// The sources that had damaged records.
+    sources: BTreeSet<String>,
+    /// The last warning for each source. A retry that fails for the same reason logs nothing.
+    warnings: BTreeMap<String, String>,
+    loss: lost::Loss,
 }
 
 #[derive(Default)]
@@ -183,7 +186,7 @@ impl Repair {
         for segment in &damaged {
             self.attempts.entry((segment.log, segment.base)).or_insert_with(|| {
                 let place = Place::start_of(segment.base);
-                Attempt { found: now, next: now, place, is_logged: false, sources: BTreeSet::new(), warnings: BTreeMap::new() }
+                Attempt { found: now, next: now, place, is_logged: false, sources: BTreeSet::new(), warnings: BTreeMap::new(), loss: lost::Loss::default() }
             });
             self.waiting.insert(segment.log);
         }
@@ -263,7 +266,7 @@ async fn mend(handles: &RepairHandles, segment: DamagedSegment, attempt: &mut At
                     attempt.place = Place::start_of(base);
                     return Outcome::Later;
                 }
-                info!(partition, segment = base, nodes = ?attempt.sources, "the damaged segment is repaired");
+                info!(partition, segment = base, from = ?attempt.sources, "the damaged segment is repaired");
                 return Outcome::Mended;
             }
             Ok(Checked::Until(next)) => attempt.place = next,
@@ -273,26 +276,19 @@ async fn mend(handles: &RepairHandles, segment: DamagedSegment, attempt: &mut At
                     shared_end_offset = Some(leader::compare(handles, &log).await);
                 }
                 match mend_at(handles, &log, at, shared_end_offset.unwrap_or(Offset::MAX), &mut attempt.warnings).await {
-                    Ok(source) => _ = attempt.sources.insert(source),
+                    Ok(source) => {
+                        attempt.sources.insert(source);
+                        attempt.loss = lost::Loss::default();
+                        handles.storage.set_lost_offsets(id, base, Vec::new());
+                    }
                     // A failed disk also refuses to read its intact records.
                     Err(_) if handles.shutdown.has_failed() => return Outcome::Later,
-                    Err(Outcome::Lost | Outcome::Unreplicated | Outcome::Later) if leave_to_store(handles, &log, at) => {
-                        info!(partition, offset = at.offset, "the object store has the damaged records: deleting their local copy");
-                    }
                     Err(outcome) => {
                         if matches!(outcome, Outcome::Continues) {
                             attempt.place = Place::start_of(base);
                         }
-                        if matches!(outcome, Outcome::Lost) && !segment.is_lost {
-                            let (cause, _) = log.describe_damage(at, now_ms()).unwrap_or_default();
-                            error!(
-                                partition,
-                                offset = log.needed_offset(at),
-                                "records are damaged on the disk of this node, and no other replica has them: they \
-                                 cannot be read. All other records can. {cause}. Fix: stop the node, and check the disk \
-                                 (dmesg). Then put the file back from a backup, or give these records up: chronik-server repair -d {} --accept-data-loss",
-                                handles.config.data_dir.display()
-                            );
+                        if matches!(outcome, Outcome::Lost) {
+                            attempt.loss.examine(handles, &log, at).await;
                         }
                         return outcome;
                     }
@@ -302,7 +298,7 @@ async fn mend(handles: &RepairHandles, segment: DamagedSegment, attempt: &mut At
                 let is_replicated = handles.partitions.partition(id).is_some_and(|known| known.is_replicated());
                 let cause = is_replicated.then(|| log.set_unreadable_directory_aside()).and_then(Result::err);
                 let reason = cause.map_or_else(|| error.to_string(), |cause| format!("{error}, and it cannot be renamed: {cause}"));
-                if attempt.warnings.insert(handles.config.node_id, reason.clone()).as_ref() != Some(&reason) {
+                if attempt.warnings.insert(String::new(), reason.clone()).as_ref() != Some(&reason) {
                     warn!(partition, segment = base, "the damaged segment cannot be read: {reason}");
                 }
                 return Outcome::Later;
@@ -319,8 +315,8 @@ async fn mend_at(
     log: &PartitionLog,
     at: Place,
     shared_end_offset: Offset,
-    warnings: &mut BTreeMap<BrokerId, String>,
-) -> Result<BrokerId, Outcome> {
+    warnings: &mut BTreeMap<String, String>,
+) -> Result<String, Outcome> {
     let image = handles.metadata.image();
     let Some(partition) = image.partition(log.id().topic, log.id().partition) else { return Err(Outcome::Later) };
     let offset = log.needed_offset(at);
@@ -331,21 +327,17 @@ async fn mend_at(
     // Only the follower decides to give up committed records.
     let shared_end_offset = shared_end_offset.max(log.high_watermark());
     let (mut all_lack_them, mut is_unreplicated, leader_epoch) = (true, false, partition.leader_epoch);
-    for id in others(partition, handles.config.node_id) {
-        let routes = if let Some(broker) = image.broker(id) { peer::routes(handles, broker).await } else { Vec::new() };
-        let mut answer = None;
-        for route in routes {
-            match peer::fetch(handles, &route, log.id(), offset).await {
-                Ok(found) => {
-                    answer = Some((found, route));
-                    break;
-                }
-                Err(error) => debug!(node = id, "records to replace damaged ones could not be fetched: {error}"),
-            }
-        }
+    // The object store comes last.
+    for replica in others(partition, handles.config.node_id).into_iter().map(Some).chain([None]) {
+        let answer = match replica {
+            Some(id) => source::ask_replica(handles, id, log, offset).await,
+            None => Some((Source::Store.fetch(handles, log, offset).await, Source::Store)),
+        };
+        let name = replica.map_or_else(|| "the object store".to_owned(), |id| format!("node {id}"));
+        let is_complete = |id| partition.in_sync.contains(&id) || partition.is_candidate(id) || partition.is_voter(id);
         match answer {
-            Some((Answer::Records(records), route)) => match (Transfer { handles, log, route: &route, leader_epoch, shared_end_offset }).repair(at, &records).await {
-                Ok(()) => return Ok(id),
+            Some((Answer::Records(records), source)) => match (Transfer { handles, log, source: &source, leader_epoch, shared_end_offset }).repair(at, &records).await {
+                Ok(()) => return Ok(name),
                 Err(MendError::Fatal(fatal)) => {
                     handles.shutdown.fail(&fatal);
                     return Err(Outcome::Later);
@@ -355,14 +347,14 @@ async fn mend_at(
                     // It has them; they could not be written here.
                     all_lack_them &= !matches!(error, MendError::Read(_) | MendError::Postponed(_));
                     let reason = error.to_string();
-                    if warnings.get(&id) != Some(&reason) {
-                        warn!(partition = %display_name(&image, log.id()), node = id, offset = at.offset, "damaged records \
+                    if warnings.get(&name) != Some(&reason) {
+                        warn!(partition = %display_name(&image, log.id()), from = name, offset = at.offset, "damaged records \
                             could not be replaced: {reason}. The node keeps trying");
-                        warnings.insert(id, reason);
+                        warnings.insert(name, reason);
                     }
                 }
             },
-            Some((Answer::Behind, _)) if partition.in_sync.contains(&id) || partition.is_candidate(id) || partition.is_voter(id) => {
+            Some((Answer::Behind, _)) if replica.is_some_and(is_complete) => {
                 all_lack_them = false;
                 is_unreplicated |= offset >= log.high_watermark();
             }
@@ -375,16 +367,6 @@ async fn mend_at(
         (false, true) => Outcome::Unreplicated,
         (false, false) => Outcome::Later,
     })
-}
-
-/// Deletes the local records up to the end of the damaged segment, as far as they are tiered. True if the damage at `at` has gone with them.
-fn leave_to_store(handles: &RepairHandles, log: &PartitionLog, at: Place) -> bool {
-    let Some(partition) = handles.partitions.partition(log.id()) else { return false };
-    let (offset, tiered_end_offset) = (log.needed_offset(at), partition.tiered_log().end_offset().min(log.high_watermark()));
-    let Some((_, end_offset)) = (offset < tiered_end_offset).then(|| log.describe_damage(at, now_ms())).flatten() else { return false };
-    let damaged = Span { base_offset: at.base, end_offset: end_offset.min(tiered_end_offset), bytes: 0, newest_ms: -1 };
-    partition.delete_local(Retention { ms: None, bytes: Some(0) }, &[damaged]);
-    log.log_start_offset() > offset
 }
 
 /// All other replicas, the most likely to have the records first.

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use chronik_log::{Checked, Discarder, PartitionLog, Place, Storage};
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{LogId, Offset};
+use chronik_state::partition::damage::may_give_up;
 
 /// A segment with damaged or missing records.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub struct Damage {
     pub cause: String,
     /// The offsets that were given up.
     pub discarded: Vec<Range<Offset>>,
+    /// The segment is still damaged.
+    pub is_left: bool,
     /// See [`Discarder::is_doubtful`].
     pub has_doubtful_transactions: bool,
 }
@@ -30,15 +33,17 @@ pub type BeforeDiscard<'a> = dyn Fn(&PartitionLog) -> io::Result<Discarder<'_>> 
 /// Gets the cause, the offsets and the doubt of a [`Damage`] before its records are given up: a later run no longer finds them.
 pub type Announce<'a> = dyn Fn(&str, &[Range<Offset>], bool) + 'a;
 
-/// Reads all records in the storage of a stopped node. With `discards`, empty batches take the place of the damaged ones.
+/// The operator's consent to give up damaged records.
+pub struct Consent<'a> {
+    /// Returns whether the log keeps its damage until the running node has found that no other replica has those records.
+    pub asks_replicas: &'a dyn Fn(LogId) -> bool,
+    pub before_discard: &'a BeforeDiscard<'a>,
+    pub announce: &'a Announce<'a>,
+}
+
+/// Reads all records in the storage of a stopped node. With `consent`, empty batches take the place of the damaged ones.
 /// Returns the damage, and the errors of the partitions and segments that could not be read or written.
-pub fn find_damage(
-    storage: &Storage,
-    data_dir: &Path,
-    discards: bool,
-    before_discard: &BeforeDiscard<'_>,
-    announce: &Announce<'_>,
-) -> (Vec<Damage>, Vec<String>) {
+pub fn find_damage(storage: &Storage, data_dir: &Path, consent: Option<&Consent<'_>>) -> (Vec<Damage>, Vec<String>) {
     storage.load_damaged_segments();
     let mut ids = storage.log_ids();
     ids.sort_unstable();
@@ -47,22 +52,15 @@ pub fn find_damage(
         let id = log.id();
         let directory = data_dir.join("topics").join(id.topic.to_string()).join(id.partition.to_string());
         let bases = log.segments(now_ms()).inspect_err(|error| failures.push(error.to_string()));
-        let (mut discarder, failures_before) = (None, failures.len());
+        let (mut discarder, mut consent) = (None, consent);
         for base in bases.unwrap_or_default() {
+            let examined = examine(storage, &log, &directory, base, consent, &mut discarder);
             // The markers of a segment depend on all batches before it.
-            let discards = discards && failures.len() == failures_before;
-            match examine(storage, &log, base, discards.then_some(&mut discarder), before_discard, announce) {
-                Ok(Some((offset, cause, discarded))) => {
-                    let has_doubtful_transactions = discarder.as_ref().is_some_and(Discarder::is_doubtful);
-                    found.push(Damage {
-                        directory: directory.clone(),
-                        offset,
-                        cause,
-                        discarded,
-                        has_doubtful_transactions,
-                    })
-                }
-                Ok(None) => {}
+            if !examined.as_ref().is_ok_and(|damage| damage.as_ref().is_none_or(|damage| !damage.is_left)) {
+                consent = None;
+            }
+            match examined {
+                Ok(damage) => found.extend(damage),
                 Err(error) => failures.push(format!("segment {base} in {}: {error}", directory.display())),
             }
         }
@@ -73,32 +71,38 @@ pub fn find_damage(
     (found, failures)
 }
 
-type Finding = (Offset, String, Vec<Range<Offset>>);
-
-/// Only with a place for the log's `discarder` does it give records up.
 fn examine<'a>(
     storage: &Storage,
     log: &'a PartitionLog,
+    directory: &Path,
     base: Offset,
-    discarder: Option<&mut Option<Discarder<'a>>>,
-    before_discard: &BeforeDiscard<'_>,
-    announce: &Announce<'_>,
-) -> Result<Option<Finding>, Box<dyn Error>> {
+    consent: Option<&Consent<'_>>,
+    discarder: &mut Option<Discarder<'a>>,
+) -> Result<Option<Damage>, Box<dyn Error>> {
     let Checked::Damaged(place) = log.check(Place::start_of(base), u64::MAX, now_ms())? else {
         storage.forget_damaged(log.id(), base);
         return Ok(None);
     };
-    let (offset, cause) = (log.needed_offset(place), log.describe_damage(place, now_ms()).unwrap_or_default().0);
-    let Some(discarder) = discarder else {
+    let mut damage = Damage {
+        directory: directory.to_owned(),
+        offset: log.needed_offset(place),
+        cause: log.describe_damage(place, now_ms()).unwrap_or_default().0,
+        discarded: Vec::new(),
+        is_left: true,
+        has_doubtful_transactions: false,
+    };
+    let may_be_elsewhere = consent.is_some_and(|consent| (consent.asks_replicas)(log.id()))
+        && !may_give_up(&log.damaged_offsets(place, now_ms())?, &storage.lost_offsets(log.id(), base));
+    let Some(Consent { before_discard, announce, .. }) = consent.filter(|_| !may_be_elsewhere) else {
         storage.note_damaged(log.id(), base);
-        return Ok(Some((offset, cause, Vec::new())));
+        return Ok(Some(damage));
     };
     let discarder = match discarder {
         Some(discarder) => discarder,
         None => discarder.insert(before_discard(log)?),
     };
-    let discarded =
-        discarder.discard_after(place, now_ms(), &|lost, is_doubtful| announce(&cause, lost, is_doubtful))?;
+    damage.discarded =
+        discarder.discard_after(place, now_ms(), &|lost, is_doubtful| announce(&damage.cause, lost, is_doubtful))?;
     storage.forget_damaged(log.id(), base);
-    Ok(Some((offset, cause, discarded)))
+    Ok(Some(Damage { is_left: false, has_doubtful_transactions: discarder.is_doubtful(), ..damage }))
 }

@@ -6,6 +6,8 @@
 //!
 //! A missing or short file is such damage: the log keeps its end offset, and the records in between are repaired (ADR 0041).
 
+use core::ops::Range;
+
 use crate::ids::{BrokerId, Offset};
 use crate::metadata::Partition;
 use crate::partition::epochs::{EpochEnd, LeaderEpochs};
@@ -45,6 +47,13 @@ pub fn shared_end_offset(epochs: &LeaderEpochs, end_offset: Offset, leader: Epoc
     }
     let own = epochs.end_offset_for(leader.epoch, end_offset);
     own.map_or(0, |own| own.end_offset.min(leader.end_offset)).min(end_offset)
+}
+
+/// Returns whether a replica may give up its `damaged` offsets. `lost` are those that it has asked all other replicas for, in vain.
+///
+/// It counts as whole afterwards. So it can lead without records that the others have, and a move can delete their copies.
+pub fn may_give_up(damaged: &[Range<Offset>], lost: &[Range<Offset>]) -> bool {
+    damaged.iter().all(|damaged| lost.iter().any(|lost| lost.start <= damaged.start && damaged.end <= lost.end))
 }
 
 /// How a damaged segment takes the batches of another replica.
@@ -125,5 +134,20 @@ impl Repair {
     /// Whether the damaged batches alone may be overwritten when a copy cannot be completed: neither replica has compacted them.
     pub fn may_overwrite(self) -> bool {
         !self.is_source_compacted && self.compacted_end_offset <= self.offset
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_offsets_that_all_replicas_lack_are_given_up() {
+        let lost = [10..20, 30..40];
+        assert!(may_give_up(&lost, &lost) && may_give_up(&[12..20, 30..31], &lost));
+        for damaged in [9..20, 10..21, 10..40, 50..51] {
+            assert!(!may_give_up(&[30..40, damaged], &lost));
+        }
+        assert!(!may_give_up(&lost, &[]));
     }
 }

@@ -13,9 +13,10 @@ use super::scan::Scan;
 use super::{CompactError, SegmentCopy};
 use crate::batch::{assign, batches};
 use crate::disk::{BLOCK_BYTES, DiskFile};
+use crate::errors::ReadError;
 use crate::partition::mend::Extent;
 use crate::partition::segment::{Bounds, SegmentView};
-use crate::partition::{PartitionLog, Place};
+use crate::partition::{Checked, PartitionLog, Place};
 use crate::records::{marker_batch, marker_of};
 
 /// The search for an intact batch reads this much at a time.
@@ -35,6 +36,25 @@ pub struct Discarder<'a> {
 }
 
 impl PartitionLog {
+    /// Returns the offsets that a discard would give up in the segment that is damaged at `place`. It reads the rest of that segment.
+    ///
+    /// # Errors
+    /// The segment cannot be read at all.
+    pub fn damaged_offsets(&self, mut place: Place, now_ms: TimestampMs) -> Result<Vec<Range<Offset>>, ReadError> {
+        let mut damaged = Vec::new();
+        while let Some(extent) = self.extent(place.base, now_ms)? {
+            let intact = next_intact(&extent, place.position + 1, place.offset + 1..extent.end);
+            let until = intact.map_or(extent.end, |(_, offset)| offset);
+            damaged.extend(Some(self.needed_offset(place)..until).filter(|offsets| !offsets.is_empty()));
+            let Some((position, offset)) = intact else { break };
+            let Checked::Damaged(next) = self.check(Place { position, offset, ..place }, u64::MAX, now_ms)? else {
+                break;
+            };
+            place = next;
+        }
+        Ok(damaged)
+    }
+
     /// Takes the outcomes of the transactions, which the first discarded segment makes the log forget. After an interrupted
     /// repair the index still has them, because no rebuild gets past the damage.
     pub fn discarder(&self) -> Discarder<'_> {

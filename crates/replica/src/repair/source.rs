@@ -1,0 +1,67 @@
+//! The places from which a repair takes batches: another replica, or the object store.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use chronik_log::{PartitionLog, ReadRequest};
+use chronik_runtime::clock::now_ms;
+use chronik_state::ids::{BrokerId, Offset};
+use tokio::time::Instant;
+use tracing::debug;
+
+use super::RepairHandles;
+use super::peer::{self, Answer, Records, Route};
+use crate::tier_cache::read::ReadPurpose;
+
+/// A load that takes longer goes on, and the next attempt finds its batches in the cache.
+const STORE_PATIENCE: Duration = Duration::from_secs(5);
+/// The first batch comes whole, however large it is.
+const READ_BYTES: usize = 1 << 20;
+
+pub(super) enum Source {
+    Replica(Route),
+    Store,
+}
+
+impl Source {
+    /// Asks for the batches from `offset` on.
+    pub(super) async fn fetch(&self, handles: &RepairHandles, log: &PartitionLog, offset: Offset) -> Answer {
+        match self {
+            Source::Replica(route) => peer::fetch(handles, route, log.id(), offset).await.unwrap_or(Answer::Later),
+            Source::Store => read_tiered(handles, log, offset).await,
+        }
+    }
+}
+
+/// Returns the answer of a replica, and the route that has reached it; `None` if none has.
+pub(super) async fn ask_replica(
+    handles: &RepairHandles,
+    id: BrokerId,
+    log: &PartitionLog,
+    offset: Offset,
+) -> Option<(Answer, Source)> {
+    let image = handles.metadata.image();
+    for route in peer::routes(handles, image.broker(id)?).await {
+        match peer::fetch(handles, &route, log.id(), offset).await {
+            Ok(answer) => return Some((answer, Source::Replica(route))),
+            Err(error) => debug!(node = id, "records to replace damaged ones could not be fetched: {error}"),
+        }
+    }
+    None
+}
+
+async fn read_tiered(handles: &RepairHandles, log: &PartitionLog, offset: Offset) -> Answer {
+    let (high_watermark, partition) = (log.high_watermark(), handles.partitions.partition(log.id()));
+    let Some(tiered) = partition.and_then(|partition| partition.tiered()) else { return Answer::Behind };
+    let end_offset = tiered.log.end_offset();
+    if !(tiered.log.start_offset()..end_offset).contains(&offset) {
+        return Answer::Behind;
+    }
+    let request = ReadRequest { offset, max_bytes: READ_BYTES, end_offset, at_least_one: true, now_ms: now_ms() };
+    let read = tiered.until_cached(Instant::now() + STORE_PATIENCE, || tiered.read(request, ReadPurpose::Search)).await;
+    match read.ok().and_then(|(outcome, _)| outcome.to_vec().ok()).filter(|bytes| !bytes.is_empty()) {
+        Some(bytes) => Answer::Records(Records { bytes: Bytes::from(bytes), high_watermark }),
+        // The status names the cause.
+        None => Answer::Later,
+    }
+}
