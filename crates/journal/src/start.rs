@@ -50,6 +50,16 @@ pub(crate) async fn restore_if_empty(
     cluster: &Cluster,
     repository: &Repository,
 ) -> Result<(), String> {
+    // Its operator has deleted the topics, and perhaps users and ACLs. A cluster with `restore_if_empty` owns the journal instead.
+    if journal.config.source.is_some()
+        && topics(journal) == Topics::None
+        && journal.node.metadata.image().has_restored_records()
+    {
+        info!(
+            "the cluster was restored before, so `backup.restore_from` has no effect until a start on empty data directories"
+        );
+        return Ok(());
+    }
     let (began, mut warned, mut refusals) = (Instant::now(), None::<Instant>, 0);
     loop {
         let term = journal.leading_term();
