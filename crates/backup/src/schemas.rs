@@ -3,7 +3,7 @@
 use chronik_client::{Cluster, Topics};
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::metadata::schemas::{REGISTRY_CONFIG, SCHEMAS_TOPIC};
-use chronik_tier::backup::{Summary, Topic};
+use chronik_tier::backup::Topic;
 
 use crate::configs;
 use crate::error::Error;
@@ -34,10 +34,9 @@ pub(super) async fn is_hidden(cluster: &Cluster) -> Result<bool, Error> {
 /// Returns `saved` as the restore creates it, or `None` if the cluster keeps the registry that it has.
 pub(super) async fn plan(
     cluster: &Cluster,
-    summary: &Summary,
     label: &str,
     mut saved: Topic,
-    is_named: bool,
+    may_keep: bool,
     observer: &dyn Observer,
 ) -> Result<Option<Topic>, Error> {
     saved.configs.insert(RESTORE_CONFIG.to_owned(), format!("{SCHEMAS_TOPIC} {label}"));
@@ -49,7 +48,7 @@ pub(super) async fn plan(
     if described.await?.iter().any(|found| found.own.contains_key(RESTORE_CONFIG)) {
         return Ok(Some(saved));
     }
-    if !is_named && metadata.cluster_id.as_deref() == Some(&*summary.cluster_id) {
+    if may_keep {
         observer.remark("note: the cluster keeps its schema registry, which is only compared with the saved one");
         return Ok(None);
     }

@@ -5,7 +5,7 @@ from harness.backups import Backups, destroy, run_as
 from harness.commands import INCOMPLETE, REFUSED
 from harness.configs import config_values
 from harness.context import equal, eventually
-from harness.journal import produce_lines, topic_values
+from harness.journal import Journal, produce_lines, topic_values
 from harness.levels import set_level
 from harness.registry import breadth, case
 from harness.security import ADMIN, start_secured
@@ -146,3 +146,20 @@ def a_deleted_user_returns_only_on_request(cx):
     equal(run(f"{line} --dry-run").code, 0)
     commands.run(cx, "acl", "add", "--user", "leaver", "--operation", "Read", "--topic", "hr")
     equal(refuses(cx, run, line, "further ACLs"), REFUSED)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=240)
+def the_successor_of_a_cluster_brings_back_no_revoked_acl(cx):
+    journal = Journal(cx, Directory(cx), restore_if_empty=True)
+    cx.broker.tables["acl"] = CLOSED
+    journal.start()
+    grant = "--user", "leaver", "--operation", "Read", "--topic", "later"
+    commands.run(cx, "acl", "add", *grant)
+    produce_lines(cx, cx.topic(name="pay"), "paid")
+    restore = ["restore", "pay", "--prefix", "old.", "--include", "acls", "--until", journal.wait()]
+    commands.run(cx, "acl", "remove", *grant, "--yes")
+    journal.wait()
+    destroy(cx, journal.nodes)
+    journal.start().wait()
+    assert "leaver" in journal.backups.run(*restore, code=REFUSED).error
+    journal.backups.run(*restore, "--allow-wider-access")

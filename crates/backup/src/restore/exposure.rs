@@ -13,6 +13,7 @@ use chronik_state::backup::readers::CopyAcls;
 use chronik_tier::backup::{Contents, Summary, Topic};
 use chronik_units::text::{counted, harmless, listed};
 
+use super::maker::Maker;
 use super::readers;
 use super::skipped::has_skipped;
 use crate::access::{missing_users, warn_of_unenforced};
@@ -55,12 +56,12 @@ pub(super) fn fit_acls(
 pub(super) async fn check(
     options: &RestoreOptions,
     cluster: &Cluster,
-    (summary, contents): (&Summary, &Contents),
+    (summary, contents, maker): (&Summary, &Contents, Maker),
     (saved, live): (&Protection, &Live),
     observer: &dyn Observer,
 ) -> Result<CopyAcls, Error> {
     let metadata = cluster.metadata(Topics::All).await?;
-    let is_own = metadata.cluster_id.as_deref() == Some(&*summary.cluster_id);
+    let is_own = maker.is_own();
     let topics = Vec::from_iter(contents.topics.iter().map(|topic| restored_topic(topic, &metadata, is_own)));
     let Protection { acls, mode } = &live.protection;
     let merged = acls.clone().with(contents.acls.iter().filter_map(known_acl));
@@ -70,12 +71,13 @@ pub(super) async fn check(
     let comparison = Comparison { saved, originals: &originals, restored: &restored, copies: &copies, is_own };
     report(&comparison.exposures(&topics), options, summary, observer)?;
     // The restored ACLs may open topics that the user cannot see. In the own cluster, any further topic needs consent.
-    let hidden = match is_own || contents.acls.is_empty() || mode.is_unknown() {
+    let hidden = match maker == Maker::ThisCluster || contents.acls.is_empty() || mode.is_unknown() {
         true => Vec::new(),
         false => Box::pin(hidden_topics(cluster, contents)).await?,
     };
     let resources = resources(contents, &metadata, &hidden, is_own);
-    let is_new = !is_own && options.is_whole() && acls.is_empty() && resources.other_topics.is_empty();
+    let is_new =
+        maker != Maker::ThisCluster && options.is_whole() && acls.is_empty() && resources.other_topics.is_empty();
     // An automatic restore finds no ACLs but those of its own earlier run.
     if !is_new && options.automatic_number.is_none() && !mode.is_unknown() {
         check_grants(options, contents, acls, &resources, observer)?;

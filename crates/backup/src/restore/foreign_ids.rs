@@ -44,6 +44,8 @@ pub(super) struct Suspect {
     pub(super) shadowed_ids: BTreeSet<i64>,
     /// The mode of its table. A table takes a value that begins like an id for one, whatever its length.
     pub(super) table: Option<String>,
+    /// A link has copied its records, and not their registry. Any id then counts.
+    pub(super) is_of_other_registry: bool,
 }
 
 impl ForeignIds {
@@ -57,6 +59,11 @@ impl ForeignIds {
 
     pub(super) fn with_unsaved(self, unsaved_ids: BTreeSet<i64>) -> Self {
         ForeignIds { unsaved_ids, ..self }
+    }
+
+    pub(super) fn add_of_other_registry(&mut self, topic: &str, table: &str) {
+        let suspect = self.suspects.entry(topic.to_owned()).or_default();
+        (suspect.table, suspect.is_of_other_registry) = (Some(table.to_owned()), true);
     }
 
     /// Names the tables whose fate the records decide. A dry run does not read these.
@@ -117,6 +124,7 @@ impl ForeignIds {
     fn are_in(&self, topic: &Suspect, batches: &[u8], offsets: Range<i64>) -> bool {
         let is_foreign = |id: i64| {
             self.uncompared.is_some()
+                || topic.is_of_other_registry
                 || topic.shadowed_ids.contains(&id)
                 || (self.ids.contains(&id) && !topic.own_ids.contains(&id))
                 || (self.unsaved_ids.contains(&id) && topic.table.is_some())

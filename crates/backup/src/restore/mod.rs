@@ -17,6 +17,7 @@ mod groups;
 mod journal_end;
 mod known_topics;
 mod later;
+mod maker;
 mod missing_offsets;
 mod moved;
 mod newer;
@@ -69,7 +70,7 @@ pub async fn run(
     observer: &dyn Observer,
 ) -> Result<Restored, Error> {
     let live = patiently(cluster, async || Live::read(cluster).await).await?;
-    let plan::Plan { manifest: Manifest { mut summary, mut contents }, tail, saved_acls: saved, foreign_ids } =
+    let plan::Plan { manifest: Manifest { mut summary, mut contents }, tail, saved_acls: saved, foreign_ids, maker } =
         Box::pin(plan::make(options, cluster, live.checks_acls(), repository, observer)).await?;
     exposure::fit_acls(options, &mut contents, &live, observer)?;
     if tail.adoption_number.is_some() {
@@ -103,7 +104,8 @@ pub async fn run(
     }
     subjects::warn_of_validation(&contents.topics, observer);
     Box::pin(refusals::check(cluster, &contents, &live)).await?;
-    let copies = Box::pin(exposure::check(options, cluster, (&summary, &contents), (&saved, &live), observer)).await?;
+    let copies =
+        Box::pin(exposure::check(options, cluster, (&summary, &contents, maker), (&saved, &live), observer)).await?;
     let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
     foreign_ids.announce(observer);
     if options.transfer.dry_run {

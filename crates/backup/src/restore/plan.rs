@@ -19,6 +19,7 @@ use super::choice::{self, Choice};
 use super::cut::{End, cut, ended_early};
 use super::earlier::{Earlier, Place, has_records, places};
 use super::foreign_ids::ForeignIds;
+use super::maker::Maker;
 use super::tail::Tail;
 use super::{
     expired_points, gaps, moved, newer, omitted, others, reach, retention, retired, schema_ids, skipped, state,
@@ -37,6 +38,7 @@ pub(super) struct Plan {
     /// The manifest keeps them only if they are restored.
     pub(super) saved_acls: Protection,
     pub(super) foreign_ids: ForeignIds,
+    pub(super) maker: Maker,
 }
 
 pub(super) async fn make(
@@ -103,7 +105,9 @@ pub(super) async fn make(
     let label = label.unwrap_or_else(|| format!("--backup {}", manifest.summary.id));
     let mut names: BTreeMap<_, _> =
         manifest.contents.topics.iter().map(|topic| (topic.id.clone(), topic.name.clone())).collect();
-    let (mut manifest, foreign_ids) = reduce(manifest, (&label, &tail), options, cluster, repository, observer).await?;
+    let maker = Box::pin(Maker::of(&manifest.summary, options, cluster, repository)).await?;
+    let (mut manifest, foreign_ids) =
+        reduce(manifest, (&label, &tail, maker), options, cluster, repository, observer).await?;
     let renamed =
         manifest.contents.topics.iter().filter(|topic| names.remove(&topic.id).is_none_or(|name| name != topic.name));
     let renamed = renamed.map(|topic| topic.id.clone()).collect();
@@ -141,13 +145,13 @@ pub(super) async fn make(
     }
     warnings::of_share_groups(&manifest.contents.groups, observer);
     tail.keep_topics(&manifest.contents.topics);
-    Ok(Plan { manifest, tail, saved_acls, foreign_ids })
+    Ok(Plan { manifest, tail, saved_acls, foreign_ids, maker })
 }
 
 /// `label` names the source in [`RESTORE_CONFIG`].
 async fn reduce(
     Manifest { mut summary, mut contents }: Manifest,
-    (label, tail): (&str, &Tail),
+    (label, tail, maker): (&str, &Tail, Maker),
     options: &RestoreOptions,
     cluster: &Cluster,
     repository: &Repository,
@@ -245,29 +249,38 @@ async fn reduce(
     let has_live = metadata.topics.get(SCHEMAS_TOPIC).is_some_and(|topic| topic.is_internal)
         || (may_compare && Box::pin(schemas::is_hidden(cluster)).await?);
     if let Some(saved) = registry.as_ref().filter(|_| is_named || options.restores(Part::Schemas)) {
-        match schemas::plan(cluster, &summary, label, saved.clone(), is_named, observer).await? {
+        match schemas::plan(cluster, label, saved.clone(), !is_named && maker.is_own(), observer).await? {
             Some(topic) => {
-                if metadata.cluster_id.as_deref() != Some(&*summary.cluster_id) {
+                if !maker.is_own() {
                     warnings::of_other_registry(&metadata, &contents.topics, observer);
                 }
                 contents.topics.push(topic);
             }
             None => {
-                let lacks = schema_ids::lacks(cluster, repository, (saved, tail), &mut contents.topics, observer);
+                let lacks =
+                    schema_ids::lacks(cluster, repository, (saved, tail, maker), &mut contents.topics, observer);
                 compared = Box::pin(lacks).await?;
             }
         }
-    } else if metadata.cluster_id.as_deref() == Some(&*summary.cluster_id) {
+    } else if maker.is_own() {
         if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
-            let warned = schema_ids::warn(cluster, has_live, repository, (saved, tail), &mut contents.topics, observer);
+            let warned =
+                schema_ids::warn(cluster, has_live, repository, (saved, tail, maker), &mut contents.topics, observer);
             compared = Box::pin(warned).await;
+        } else if is_uncompared && has_live && maker == Maker::Predecessor {
+            compared = schema_ids::guard_uncompared(&contents.topics, "the backup has skipped them".to_owned());
         } else if is_uncompared && has_live {
             compared = Box::pin(schema_ids::guard_replaced(cluster, summary.point_ms, &contents.topics)).await;
         }
     } else if has_live {
         if let Some(saved) = registry.as_ref().filter(|_| !options.transfer.skip.contains(&Part::Schemas)) {
-            let guarded =
-                schema_ids::guard_other_meanings(cluster, repository, (saved, tail), &mut contents.topics, observer);
+            let guarded = schema_ids::guard_other_meanings(
+                cluster,
+                repository,
+                (saved, tail, maker),
+                &mut contents.topics,
+                observer,
+            );
             compared = Box::pin(guarded).await;
         } else if is_uncompared {
             compared = schema_ids::guard_uncompared(&contents.topics, "the backup has skipped them".to_owned());
@@ -283,13 +296,15 @@ async fn reduce(
              it with --include schemas before an application registers a schema",
         );
     }
+    if !options.transfer.skip.contains(&Part::Schemas) {
+        schema_ids::guard_former_mirrors(&mut compared, &contents, options.restores(Part::Links));
+    }
     summary.lacks.extend(compared.lacks);
     for topic in &mut contents.topics {
         topic.replication_factor = options.replication_factor.unwrap_or(topic.replication_factor.min(nodes));
     }
     contents.groups.retain(|group| options.restores(Part::Groups) && !group.offsets.is_empty());
-    let is_same_cluster = metadata.cluster_id.as_deref() == Some(&*summary.cluster_id);
-    warnings::of_group_configs(options, &contents, is_same_cluster, observer);
+    warnings::of_group_configs(options, &contents, maker == Maker::ThisCluster, observer);
     contents.settings.retain(|_| options.restores(Part::Settings));
     retired::adapt_settings(&mut contents.settings, observer);
     let restored: BTreeSet<_> = contents.topics.iter().map(|topic| &topic.name).collect();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use chronik_client::links::SavedRecord;
 use chronik_client::messages::fetch_request::{FetchPartition, FetchTopic};
 use chronik_client::messages::{FetchRequest, FetchResponse};
 use chronik_client::{Cluster, To, Uuid, message};
@@ -12,11 +13,12 @@ use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::table::{SUBJECTS_CONFIG, TABLE_CONFIG, subjects};
 use chronik_tier::backup::journal::slices;
-use chronik_tier::backup::{BackupError, Repository, Topic};
+use chronik_tier::backup::{BackupError, Contents, Repository, Topic};
 use chronik_units::text::{harmless, listed};
 use tokio::time::timeout;
 
 use super::foreign_ids::{self, ForeignIds, Suspect};
+use super::maker::Maker;
 use super::schema_versions::{Meanings, Versions, topic_of};
 use super::tail::Tail;
 use crate::chain::Chain;
@@ -40,13 +42,14 @@ pub(super) struct Findings {
 struct Compared {
     saved: Versions,
     live: Versions,
+    maker: Maker,
 }
 
 /// Compares for a restore that is asked for the schemas, and keeps the registry of the cluster.
 pub(super) async fn lacks(
     cluster: &Cluster,
     repository: &Repository,
-    saved: (&Topic, &Tail),
+    saved: (&Topic, &Tail, Maker),
     topics: &mut [Topic],
     observer: &dyn Observer,
 ) -> Result<Findings, Error> {
@@ -56,7 +59,7 @@ pub(super) async fn lacks(
             Ok(Findings { lacks: vec![format!("{UNKNOWN}: {reason}")], ..guard_uncompared(topics, reason) })
         }
         read => read.map(|both| {
-            let guarded = both.guard(topics, BTreeSet::new(), observer);
+            let guarded = both.guard(topics, observer);
             Findings { lacks: both.missing().into_iter().chain(guarded.lacks).collect(), ..guarded }
         }),
     }
@@ -68,7 +71,7 @@ pub(super) async fn warn(
     cluster: &Cluster,
     has_registry: bool,
     repository: &Repository,
-    saved: (&Topic, &Tail),
+    saved: (&Topic, &Tail, Maker),
     topics: &mut [Topic],
     observer: &dyn Observer,
 ) -> Findings {
@@ -76,7 +79,7 @@ pub(super) async fn warn(
     let lost = match has_registry {
         true => match unasked(topics, Compared::read(cluster, repository, saved)).await {
             Ok(both) => {
-                findings = both.guard(topics, BTreeSet::new(), observer);
+                findings = both.guard(topics, observer);
                 both.missing()
             }
             Err(reason) => {
@@ -99,12 +102,12 @@ pub(super) async fn warn(
 pub(super) async fn guard_other_meanings(
     cluster: &Cluster,
     repository: &Repository,
-    saved: (&Topic, &Tail),
+    saved: (&Topic, &Tail, Maker),
     topics: &mut [Topic],
     observer: &dyn Observer,
 ) -> Findings {
     match Compared::read(cluster, repository, saved).await {
-        Ok(both) => both.guard(topics, &both.live.id_set() - &both.saved.id_set(), observer),
+        Ok(both) => both.guard(topics, observer),
         Err(error) => guard_uncompared(topics, failure(&error)),
     }
 }
@@ -129,6 +132,20 @@ pub(super) fn guard_uncompared(topics: &[Topic], reason: String) -> Findings {
     Findings { lacks: Vec::new(), foreign_ids: ForeignIds::uncompared(reason, suspects) }
 }
 
+/// Examines the mirrors that come back as ordinary topics, if the saved registry was no mirror. The table of a mirror waits at
+/// their IDs until an operator has named a subject with its context, and that of an ordinary topic would not.
+pub(super) fn guard_former_mirrors(findings: &mut Findings, contents: &Contents, keeps_links: bool) {
+    let mirrors = contents.state.records.iter().filter(|record| record.kind == SavedRecord::MIRROR);
+    let mirrors = BTreeSet::from_iter(mirrors.map(|record| record.topic.as_str()));
+    for topic in contents.topics.iter().filter(|_| !mirrors.contains(SCHEMAS_TOPIC)) {
+        let is_former = mirrors.contains(old_name(topic)) && !(keeps_links && old_name(topic) == topic.name);
+        let listed = topic.configs.get(SUBJECTS_CONFIG).map_or("", String::as_str);
+        if let Some(table) = table(topic).filter(|_| is_former && !subjects(listed).any(|name| name.starts_with(':'))) {
+            findings.foreign_ids.add_of_other_registry(&topic.name, table);
+        }
+    }
+}
+
 fn suspects<'a>(topics: impl Iterator<Item = &'a Topic>) -> BTreeMap<String, Suspect> {
     topics.map(|topic| (topic.name.clone(), Suspect { table: table(topic).cloned(), ..Suspect::default() })).collect()
 }
@@ -151,9 +168,14 @@ fn failure(error: &Error) -> String {
 }
 
 impl Compared {
-    async fn read(cluster: &Cluster, repository: &Repository, (saved, tail): (&Topic, &Tail)) -> Result<Self, Error> {
+    async fn read(
+        cluster: &Cluster,
+        repository: &Repository,
+        (saved, tail, maker): (&Topic, &Tail, Maker),
+    ) -> Result<Self, Error> {
         let live = read_live(cluster).await;
-        let both = async { Ok(Compared { live: live?, saved: read_saved(repository, saved, tail).await? }) }.await;
+        let both =
+            async { Ok(Compared { live: live?, saved: read_saved(repository, saved, tail).await?, maker }) }.await;
         cluster.restart_deadline();
         both
     }
@@ -171,7 +193,10 @@ impl Compared {
     }
 
     /// See [`guard_other_meanings`]. It warns of the subjects that no topic is known to use.
-    fn guard(&self, topics: &mut [Topic], unsaved_ids: BTreeSet<i64>, observer: &dyn Observer) -> Findings {
+    fn guard(&self, topics: &mut [Topic], observer: &dyn Observer) -> Findings {
+        // A predecessor's registry may not have been restored.
+        let unsaved_ids =
+            if self.maker == Maker::ThisCluster { BTreeSet::new() } else { &self.live.id_set() - &self.saved.id_set() };
         let (subjects, ids) = self.saved.other_meanings(&self.live);
         let (mut names, mut unclaimed, mut suspects) = (BTreeSet::new(), subjects.clone(), BTreeMap::new());
         let kept =
@@ -183,8 +208,10 @@ impl Compared {
                 let own_ids = kept.iter().filter(|(subject, _)| is_own(topic, subject)).map(|(_, id)| *id).collect();
                 let shadowed_ids = saved.shadowed_ids(&live, old_name(topic), &topic.name);
                 if !ids.is_empty() || !shadowed_ids.is_empty() || (!unsaved_ids.is_empty() && table(topic).is_some()) {
-                    suspects
-                        .insert(topic.name.clone(), Suspect { own_ids, shadowed_ids, table: table(topic).cloned() });
+                    suspects.insert(
+                        topic.name.clone(),
+                        Suspect { own_ids, shadowed_ids, table: table(topic).cloned(), ..Suspect::default() },
+                    );
                 }
             } else {
                 used.into_iter().for_each(|subject| _ = unclaimed.remove(subject));
