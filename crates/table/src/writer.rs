@@ -44,7 +44,7 @@ const SCHEMAS_PAUSE: Duration = Duration::from_millis(400);
 /// The wait of a mirror for its schemas is reported after so long, besides two rounds of its link.
 const SCHEMAS_REPORTED_AFTER_MS: i64 = 15_000;
 const LACKS_SCHEMAS: &str = "the link has not copied the schemas of its source yet. `link status` shows the state of __schemas. If the source is \
-     lost, run `link failover __schemas`";
+     lost, open its mirrors with `link failover`";
 
 /// The work that the metadata give to this node for one table.
 #[derive(Clone, Copy, PartialEq, Eq)]

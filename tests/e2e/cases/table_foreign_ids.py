@@ -1,11 +1,13 @@
 """The table of a mirror takes no schema from a registry that its source does not use."""
 
-from harness import tables
+from harness import commands, tables
+from harness.backups import Backups
 from harness.context import equal
 from harness.links import linked, wait_until_equal
 from harness.records import produce_all
 from harness.registry import case
 from harness.schema_registry import Registry, framed
+from harness.store import Directory
 from harness.table_readers import Readers
 
 COUNTS = '{"type":"object","properties":{"count":{"type":"integer"}}}'
@@ -50,3 +52,35 @@ def a_promoted_topic_waits_for_the_copy_of_its_schema(cx):
     assert "has not copied the schemas" in tables.until(west.broker, "orders", state="waiting", rows=0)["reason"]
     west.link("resume", "__schemas")
     tables.until(west.broker, "orders", state="running", rows=1, bad_rows=0)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_table_goes_on_when_its_topic_follows_the_former_mirror(cx):
+    """The other cluster still has a copy of this one's registry."""
+    east, west = linked(cx, both_ways=True)
+    record = (None, framed(Registry(east.broker).register("orders-value", COUNTS, schemaType="JSON"), b'{"count":1}'))
+    produce_all(east.producer(), east.topic(name="orders"), [record])
+    tables.configure(east.broker, "orders", {"chronik.table": "append", "chronik.table.interval.ms": "50"})
+    wait_until_equal(east, west, "orders")
+    west.wait_for_state("__schemas", "COPYING")
+    west.link("promote", "orders")
+    produce_all(west.producer(), "orders", [record])
+    east.wait_for_state("orders", "REVERSIBLE")
+    east.link("reverse", "orders")
+    tables.until(east.broker, "orders", state="running", rows=2, bad_rows=0)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_restored_copy_of_such_a_mirror_gets_no_table(cx):
+    east, west = linked(cx, skip=["schemas"])
+    schema_id = Registry(west.broker).register("orders-value", COUNTS, schemaType="JSON")
+    for topic, value in ("orders", framed(schema_id, b'{"count":1}')), ("plain", b'{"count":1}'):
+        produce_all(east.producer(), east.topic(name=topic), [(None, value)])
+        wait_until_equal(east, west, topic)
+        tables.configure(west.broker, topic, {"chronik.table": "append", "chronik.table.interval.ms": "50"})
+    backups = Backups(west, Directory(cx))
+    backups("create")
+    [line] = backups("restore", "orders", "plain", "--prefix", "copy.", code=commands.INCOMPLETE)["lacks"]
+    assert "`copy.orders`" in line and "copy.plain" not in line, line
+    tables.until(west.broker, "copy.plain", state="running", rows=1)
+    assert "chronik.table" not in commands.document(west, "topic", "describe", "copy.orders")[0]["configs"]

@@ -44,6 +44,8 @@ struct Mirror {
     since_ms: i64,
     #[prost(bool, tag = "7")]
     was_compacted: bool,
+    #[prost(bool, tag = "8")]
+    source_has_registry_copy: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -126,9 +128,20 @@ impl TryFrom<Link> for LinkRecord {
 }
 
 impl From<&state::Mirror> for Mirror {
-    fn from(&state::Mirror { ref source, phase, since_ms, was_compacted }: &state::Mirror) -> Self {
+    fn from(
+        &state::Mirror { ref source, phase, since_ms, was_compacted, source_has_registry_copy }: &state::Mirror,
+    ) -> Self {
         let state::Source { link, cluster_id, topic, topic_id } = source.clone();
-        Mirror { link, cluster_id, topic, topic_id: topic_id.0.to_vec(), phase: phase as u32, since_ms, was_compacted }
+        Mirror {
+            link,
+            cluster_id,
+            topic,
+            topic_id: topic_id.0.to_vec(),
+            phase: phase as u32,
+            since_ms,
+            was_compacted,
+            source_has_registry_copy,
+        }
     }
 }
 
@@ -142,6 +155,7 @@ impl TryFrom<Mirror> for state::Mirror {
             phase: *state::Phase::ALL.get(mirror.phase as usize).ok_or(CodecError::UnknownKind)?,
             since_ms: mirror.since_ms,
             was_compacted: mirror.was_compacted,
+            source_has_registry_copy: mirror.source_has_registry_copy,
         })
     }
 }
@@ -241,7 +255,15 @@ mod tests {
             LinkRecord::Quota { entity: entity.clone(), cluster_id },
             LinkRecord::Quota { entity, cluster_id: None },
         ];
-        let mirror = |phase| Some(state::Mirror { source: source.clone(), phase, since_ms: 9, was_compacted: true });
+        let mirror = |phase| {
+            Some(state::Mirror {
+                source: source.clone(),
+                phase,
+                since_ms: 9,
+                was_compacted: true,
+                source_has_registry_copy: true,
+            })
+        };
         records.extend(state::Phase::ALL.map(|phase| LinkRecord::Mirror { topic, mirror: mirror(phase) }));
         for record in records.into_iter().map(Record::Link) {
             let mut bytes = Vec::new();

@@ -173,7 +173,13 @@ impl Controller {
                     topic,
                     *new_id,
                     partitions,
-                    Mirror { source, phase: Phase::Copying, since_ms, was_compacted: false },
+                    Mirror {
+                        source,
+                        phase: Phase::Copying,
+                        since_ms,
+                        was_compacted: false,
+                        source_has_registry_copy: false,
+                    },
                 )
             }
             Command::Open { .. } | Command::Reverse(_) => refuse("The promotion was cancelled."),
@@ -213,7 +219,13 @@ impl Controller {
             return Err(MetadataError::InvalidRequest(text));
         }
         let since_ms = phase_start(reversal.opened_ms, now_ms);
-        let mirror = Mirror { source: reversal.source.clone(), phase: Phase::Copying, since_ms, was_compacted: false };
+        let mirror = Mirror {
+            source: reversal.source.clone(),
+            phase: Phase::Copying,
+            since_ms,
+            was_compacted: false,
+            source_has_registry_copy: false,
+        };
         // A new leader may have records that the comparison has not listed.
         let compared = match &reversal.kept {
             Some(kept) => Some(kept.iter().map(|kept| kept.leader_epoch).collect()),

@@ -31,6 +31,8 @@ pub struct Mirror {
     pub since_ms: TimestampMs,
     /// Its source has ended its compaction. It lacks the removed records, which a restore of the source may bring back.
     pub was_compacted: bool,
+    /// Its source was opened from this cluster, and has a copy of this cluster's schema registry.
+    pub source_has_registry_copy: bool,
 }
 
 /// The stage in the life of a mirror.

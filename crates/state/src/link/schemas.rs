@@ -21,10 +21,11 @@ impl Image {
 
     /// Returns whether the IDs in the copied records of a mirror, also an opened one, may name other schemas in this cluster.
     ///
-    /// Only a registry that is or was a copy from the same source is known to agree. Once it is opened, its new IDs follow a gap.
+    /// Two registries are known to agree only if one is or was a copy of the other. Once that is opened, its new IDs follow a gap.
     pub fn has_foreign_schema_ids(&self, topic: &str) -> bool {
         let registry = self.mirror_named(SCHEMAS_TOPIC).map(|registry| &registry.source.cluster_id);
-        self.mirror_named(topic).is_some_and(|mirror| registry != Some(&mirror.source.cluster_id))
+        self.mirror_named(topic)
+            .is_some_and(|mirror| registry != Some(&mirror.source.cluster_id) && !mirror.source_has_registry_copy)
     }
 
     /// Returns the link that may still bring schemas for the records of a topic. It copies the registry and the topic independently,

@@ -15,7 +15,7 @@ use crate::backup::RESTORE_CONFIG;
 use crate::ids::{Offset, TimestampMs, TopicId};
 use crate::metadata::configs::ConfigMap;
 use crate::metadata::record::{ConfigResource, ConfigResourceKind, Record};
-use crate::metadata::schemas::FIXED_CONFIGS;
+use crate::metadata::schemas::{FIXED_CONFIGS, SCHEMAS_TOPIC};
 use crate::metadata::{
     AlterConfigs, Controller, CreatableTopic, CreateTopics, Decision, Image, MetadataError, ResourceConfigs, Topic,
     TopicPartitions,
@@ -135,6 +135,11 @@ impl Controller {
         }
         let is_refused = image.check_source(link, &source.cluster_id).is_err();
         let by_name: BTreeMap<&str, &SourceTopic> = source.topics.iter().map(|topic| (&*topic.name, topic)).collect();
+        // A mirror does not show its source before it is opened. This cluster is that unless its own registry is a mirror too.
+        let has_original = image.topic(SCHEMAS_TOPIC).is_some_and(|registry| registry.mirror_link().is_none());
+        let has_registry_copy = by_name.get(SCHEMAS_TOPIC).is_some_and(|registry| {
+            registry.is_opened_from(image) || (has_original && registry.own.contains_key(MIRROR_CONFIG))
+        });
         for (topic, mirror) in image.mirrors_of(link) {
             let found = by_name.get(&*mirror.source.topic);
             // A link that reaches this cluster finds the mirror itself, which `link resync` must not take for a source.
@@ -156,6 +161,10 @@ impl Controller {
                     }
                 }),
                 Some(found) if mirror.source.accepts_id(found.id.0) || !upheld(Rule::MirrorsKeepTheirSource) => {
+                    if has_registry_copy && found.is_opened_from(image) && !mirror.source_has_registry_copy {
+                        let mirror = Some(Mirror { source_has_registry_copy: true, ..mirror.clone() });
+                        round.take(alloc::vec![Record::Link(LinkRecord::Mirror { topic: topic.id, mirror })]);
+                    }
                     let follows = mirror.phase.copies().then(|| round.follow(topic, found, next_offset));
                     follows.and_then(Result::err).map(refused)
                 }
@@ -189,7 +198,13 @@ impl Controller {
                 topic: topic.name.clone(),
                 topic_id: topic.id,
             };
-            let mirror = Mirror { source, phase: Phase::Copying, since_ms: now_ms, was_compacted: false };
+            let mirror = Mirror {
+                source,
+                phase: Phase::Copying,
+                since_ms: now_ms,
+                was_compacted: false,
+                source_has_registry_copy: false,
+            };
             let finding = match image.topic(&name) {
                 _ if topic.is_opened_from(image) => Some(Finding::Reversible),
                 Some(taken) if !upheld(Rule::NamesAreNotMerged) => {
