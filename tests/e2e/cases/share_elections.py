@@ -45,5 +45,6 @@ def a_group_goes_back_after_an_unclean_election(cx):
 
     eventually(tolerant(elect), "node 1 leads", timeout_s=90)
     cluster[3].start()
+    eventually(lambda: group.offsets() == [(3, 0)], "the group goes back without a member", timeout_s=60)
     share.produce_jobs(cx, topic, 6)
     equal(finish_all(group, 9), [3, 4, 5, 6, 7, 8])

@@ -63,7 +63,7 @@ pub struct ShareStateItem {
     /// In a query for the leader: the first undelivered offset whose deletion would count as a loss.
     #[prost(int64, optional, tag = "11")]
     pub unchecked_offset: Option<i64>,
-    /// Of a claim: the epoch of the last unclean election.
+    /// Of a claim: the epoch of the last unclean election. In a query for the leader: the same, if the progress is older.
     #[prost(int32, tag = "12")]
     pub unclean_epoch: i32,
     /// Of a claim: the offset at which that epoch begins.

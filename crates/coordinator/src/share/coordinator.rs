@@ -179,7 +179,7 @@ fn apply(
         // Checked under the lock of the shard, so that no entry appears after the cleanup of its topic.
         let image = shard.context().metadata.image();
         let count = image.topic_by_id(id.topic).map(|topic| topic.partitions.len() as i32);
-        let unclean_epoch = image.partition(id.topic, id.partition).map_or(0, |partition| partition.unclean_epoch);
+        let unclean_epoch = image.epoch_of_reused_offsets(id);
         let facts = PartitionFacts { partition_count: count.unwrap_or(0), unclean_epoch };
         let record = store.decide(group_id, id, command, shard.partition.log.log_end_offset(), facts);
         match record {

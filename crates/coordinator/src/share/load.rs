@@ -117,12 +117,10 @@ impl LocalGroup {
     }
 }
 
-/// Returns the last election up to `leader_epoch` whose lost offsets have gone to other records. A mirror gets the same records again.
+/// Returns the last election up to `leader_epoch` whose lost offsets have gone to other records.
 fn unclean_election(image: &Image, partition: &Partition, leader_epoch: LeaderEpoch) -> Option<UncleanElection> {
-    let (id, links) = (partition.id, image.links());
-    let produced_epoch = if links.mirror(id.topic).is_some() { links.partition(id).opened_epoch? } else { 0 };
-    let unclean_epoch = image.partition(id.topic, id.partition)?.unclean_epoch;
-    (produced_epoch.max(1)..=leader_epoch).contains(&unclean_epoch).then(|| {
+    let unclean_epoch = image.epoch_of_reused_offsets(partition.id);
+    (1..=leader_epoch).contains(&unclean_epoch).then(|| {
         let end = partition.epoch_end_offset(unclean_epoch - 1);
         let offset = end.map_or_else(|| partition.log.log_end_offset(), |end| end.end_offset);
         UncleanElection { leader_epoch: unclean_epoch, offset }

@@ -66,12 +66,14 @@ impl SharePartitionManager {
     }
 
     /// Has the group loaded if a log that this node leads starts after the offset in the request, or goes on with
-    /// offsets without a job. Those are noted while the leader can still tell them from jobs.
+    /// offsets without a job. Those are noted while the leader can still tell them from jobs. So is the offset of an unclean
+    /// election, before another one follows.
     pub(super) fn note_overtaken(&self, request: &ShareStateRequest) {
         let read_committed = self.configs.share_group_settings(&request.group_id).read_committed;
         let is_overtaken = |item: &ShareStateItem| {
             let Some(partition) = id_of(item).and_then(|id| self.find_led(id).ok()) else { return false };
             item.first_offset.is_some_and(|offset| offset < partition.start_offset())
+                || item.unclean_epoch > 0
                 || item.unchecked_offset.is_some_and(|offset| may_be_jobless(&partition, offset, read_committed))
         };
         if request.commands.iter().any(is_overtaken) {
@@ -90,8 +92,10 @@ impl SharePartitionManager {
         let of_partition = |(group_id, id, entry): (&str, LogId, &Entry)| {
             let leader = Some(image.partition(id.topic, id.partition)?.leader).filter(|leader| *leader >= 0)?;
             let first_offset = Some(entry.progress.first_deliverable().0);
+            let unclean_epoch = Some(image.epoch_of_reused_offsets(id)).filter(|epoch| entry.epochs.leader < *epoch);
             let item = ShareStateItem {
                 first_offset,
+                unclean_epoch: unclean_epoch.unwrap_or(0),
                 unchecked_offset: Some(unchecked_offset(&entry.progress)),
                 ..item_of(&id)
             };

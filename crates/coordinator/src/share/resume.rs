@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_state::ids::LogId;
-use chronik_state::share::Progress;
+use chronik_state::share::store::Entry;
 use tokio::time::{sleep, timeout};
 
 use super::SharePartitionManager;
@@ -56,14 +56,16 @@ impl SharePartitionManager {
         let entries = self.coordinator.ask(thread, group_id, &Query::List).await.ok()?;
         let entries = self.coordinator.with_unread(entries);
         let read_committed = self.configs.share_group_settings(group_id).read_committed;
-        let has_work = |id: LogId, progress: &Progress| {
+        let image = self.metadata.image();
+        let has_work = |id: LogId, Entry { progress, epochs, .. }: &Entry| {
             self.find_led(id).is_ok_and(|led| {
                 progress.has_pending()
+                    || epochs.leader < image.epoch_of_reused_offsets(id)
                     || progress.first_deliverable().0 < led.start_offset()
                     || may_be_jobless(&led, unchecked_offset(progress), read_committed)
             })
         };
-        let pending = entries.iter().filter(|(id, entry)| has_work(**id, &entry.progress));
+        let pending = entries.iter().filter(|(id, entry)| has_work(**id, entry));
         let ids: Vec<LogId> = pending.map(|(id, _)| *id).collect();
         if ids.is_empty() {
             return Some(());

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use super::Progress;
 use crate::ids::{LeaderEpoch, LogId, Offset, TopicId};
+use crate::metadata::Image;
 
 /// The right to write the progress of a share partition.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
@@ -39,12 +40,24 @@ pub struct UncleanElection {
     pub offset: Offset,
 }
 
+impl Image {
+    /// Returns the epoch of the last [`UncleanElection`] of a partition, or 0. A mirror copies its lost records again, so other
+    /// records take their offsets only from its opening on.
+    pub fn epoch_of_reused_offsets(&self, log: LogId) -> LeaderEpoch {
+        let unclean_epoch = self.partition(log.topic, log.partition).map_or(0, |partition| partition.unclean_epoch);
+        if unclean_epoch == 0 || self.links().mirror(log.topic).is_none() {
+            return unclean_epoch;
+        }
+        self.links().partition(log).opened_epoch.map_or(0, |opened_epoch| opened_epoch.max(unclean_epoch))
+    }
+}
+
 /// The coordinator's metadata of a partition.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct PartitionFacts {
     /// The present number of partitions of the topic.
     pub partition_count: i32,
-    /// The epoch of the last [`UncleanElection`], or 0.
+    /// See [`Image::epoch_of_reused_offsets`].
     pub unclean_epoch: LeaderEpoch,
 }
 
