@@ -51,8 +51,8 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
             tell(&examined, output.output);
             if *force && examined.damaged.iter().any(|damage| !damage.discarded.is_empty()) {
                 print::remark(
-                    "warning: this node does not fetch those offsets again, and its replica counts as whole. If another replica \
-                     has them, move the partition off this node with `chronik-server cluster move`, before this node leads it",
+                    "warning: this node does not fetch those offsets again. If a replica that has them returns, the status reports \
+                     DAMAGED_REPLICAS, and the log of this node names the fix",
                 );
             }
             if *accept_data_loss && !examined.wal_losses.is_empty() && examined.has_followers {
@@ -88,17 +88,17 @@ fn needs_consent(segments: usize) -> Problem {
     Problem::error(Code::Damaged, format!("damaged segments: {segments}"))
         .why("their records can be lost for good, so they are given up only with --accept-data-loss")
         .fix(
-            "if another replica has the records, start the node: it copies them. Otherwise put the files \
+            "if another replica or the object store has the records, start the node: it copies them. Otherwise put the files \
              back from a backup, or repeat the command with --accept-data-loss",
         )
 }
 
 fn left_to_replicas(segments: usize) -> Problem {
     Problem::error(Code::Damaged, format!("damaged segments that were not given up: {segments}"))
-        .why("another replica may have their records, and this one would count as whole without them")
+        .why("another replica or the object store may have their records, and this replica would count as whole without them")
         .fix(
             "start the node: it copies them. If it logs `no other replica has them`, stop it and repeat the command. \
-             If the other replicas are gone for good, add --force",
+             If the other replicas or the store are gone for good, add --force",
         )
 }
 

@@ -1,9 +1,9 @@
 //! Segments with bytes on the disk that are not what was written: found by whoever reads them, and kept in mind until they are mended.
 //!
-//! The list survives a restart in `metadata/damaged`, and the offsets that no replica has in `metadata/damaged-everywhere`; see
-//! `docs/format.md`. The files are hints: without them the damage is found again.
+//! The list survives a restart in `metadata/damaged`, see `docs/format.md`. The file is a hint: without it the damage is found again.
+//! Two more files have the offsets that no replica has, and those that an operator has given up.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::path::Path;
@@ -20,6 +20,8 @@ const DIRECTORY: &str = "metadata";
 const SEGMENTS: ListFile<1> = ListFile { name: "damaged", magic: *b"CHKDAMGD" };
 /// Each entry has the base offset of a segment, and the start and the end of offsets in it.
 const LOST_OFFSETS: ListFile<3> = ListFile { name: "damaged-everywhere", magic: *b"CHKDMGEV" };
+/// Each entry has the start and the end of offsets.
+const GIVEN_UP: ListFile<2> = ListFile { name: "given-up", magic: *b"CHKGIVUP" };
 /// The file does not grow beyond this many segments: a disk with more is to be replaced.
 const ENTRIES_MAX: usize = 10_000;
 
@@ -52,6 +54,8 @@ pub(crate) struct Damages {
     segments: Mutex<BTreeMap<(LogId, Offset), DamagedSegment>>,
     /// The damaged offsets of some of these segments, after all other replicas have lacked them too.
     lost_offsets: Mutex<LostOffsets>,
+    /// The start and the end of the offsets that an operator has given up.
+    given_up: Mutex<BTreeSet<(LogId, [Offset; 2])>>,
     /// The file does not say what is known.
     is_unsaved: AtomicBool,
     /// Called after a segment is added.
@@ -64,6 +68,7 @@ impl Damages {
         let directory = data_directory.join(DIRECTORY);
         let found = SEGMENTS.read(disk, &directory).unwrap_or_default();
         let lost = LOST_OFFSETS.read(disk, &directory).unwrap_or_default();
+        self.given_up.lock().extend(GIVEN_UP.read(disk, &directory).unwrap_or_default());
         let mut segments = self.segments.lock();
         segments.extend(found.into_iter().map(|(log, [base])| ((log, base), DamagedSegment::found(log, base))));
         self.count.store(segments.len(), Ordering::Release);
@@ -107,6 +112,16 @@ impl Damages {
         }
     }
 
+    /// Forgets all about a deleted log. A move may bring it back at once, without damage.
+    pub(crate) fn forget_log(&self, log: LogId) {
+        let of_log = (log, Offset::MIN)..=(log, Offset::MAX);
+        let bases = Vec::from_iter(self.segments.lock().range(of_log).map(|((_, base), _)| *base));
+        bases.into_iter().for_each(|base| self.forget(log, base));
+        let of_log = (log, [Offset::MIN; 2])..=(log, [Offset::MAX; 2]);
+        let had_given_up = self.given_up.lock().extract_if(of_log, |_| true).count() > 0;
+        self.is_unsaved.fetch_or(had_given_up, Ordering::AcqRel);
+    }
+
     /// Notes whether the damaged records of a segment are lost.
     pub(crate) fn set_lost(&self, log: LogId, base: Offset, is_lost: bool) {
         if let Some(known) = self.segments.lock().get_mut(&(log, base)) {
@@ -124,6 +139,16 @@ impl Damages {
 
     pub(crate) fn lost_offsets(&self, log: LogId, base: Offset) -> Vec<Range<Offset>> {
         self.lost_offsets.lock().get(&(log, base)).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn set_given_up(&self, log: LogId, offsets: Range<Offset>, is_given_up: bool) {
+        let (mut all, entry) = (self.given_up.lock(), (log, [offsets.start, offsets.end]));
+        let has_changed = if is_given_up { all.len() < ENTRIES_MAX && all.insert(entry) } else { all.remove(&entry) };
+        self.is_unsaved.fetch_or(has_changed, Ordering::AcqRel);
+    }
+
+    pub(crate) fn given_up(&self) -> Vec<(LogId, Range<Offset>)> {
+        self.given_up.lock().iter().map(|(log, [start, end])| (*log, *start..*end)).collect()
     }
 
     pub(crate) fn set_unreplicated(&self, log: LogId, base: Offset, is_unreplicated: bool) {
@@ -169,8 +194,11 @@ impl Damages {
         }
         lost.truncate(ENTRIES_MAX);
         let directory = data_directory.join(DIRECTORY);
-        let written =
-            LOST_OFFSETS.write(disk, &directory, &lost).and_then(|()| SEGMENTS.write(disk, &directory, &keys));
+        let given_up = Vec::from_iter(self.given_up.lock().iter().copied());
+        let written = GIVEN_UP
+            .write(disk, &directory, &given_up)
+            .and_then(|()| LOST_OFFSETS.write(disk, &directory, &lost))
+            .and_then(|()| SEGMENTS.write(disk, &directory, &keys));
         if written.is_err() {
             self.is_unsaved.store(true, Ordering::Release);
         }

@@ -272,6 +272,16 @@ impl Storage {
         self.shared.damages.lost_offsets(log, base)
     }
 
+    /// Notes offsets that an operator gives up, or forgets them.
+    pub fn set_given_up(&self, log: LogId, offsets: std::ops::Range<Offset>, is_given_up: bool) {
+        self.shared.damages.set_given_up(log, offsets, is_given_up);
+    }
+
+    /// Returns the offsets of [`Storage::set_given_up`], also those of earlier runs.
+    pub fn given_up_offsets(&self) -> Vec<(LogId, std::ops::Range<Offset>)> {
+        self.shared.damages.given_up()
+    }
+
     /// Sets [`DamagedSegment::is_unreplicated`].
     pub fn set_unreplicated(&self, log: LogId, base: Offset, is_unreplicated: bool) {
         self.shared.damages.set_unreplicated(log, base, is_unreplicated);

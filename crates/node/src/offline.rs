@@ -16,7 +16,7 @@ use chronik_replica::upkeep::compact::{Compaction, WalUse, wal_use};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::settings::Settings;
-use chronik_state::ids::LogId;
+use chronik_state::ids::{LogId, Offset};
 use chronik_state::metadata::topic_name::TRANSACTION_STATE;
 
 use crate::error::{CompactError, StartError};
@@ -27,7 +27,7 @@ use crate::{control_socket, directory};
 pub enum GiveUp {
     /// It only lists them.
     Nothing,
-    /// Those of a partition's only replica, and those that the running node has found on no other replica.
+    /// Those that never had another copy, and those that the running node has found on no other replica and in no object store.
     Lost,
     /// Also those that another replica may have.
     All,
@@ -132,11 +132,15 @@ pub fn repair_stopped(config: &Config, give_up: GiveUp, announce: &Announce<'_>)
         }
         Ok(discarder)
     };
-    let asks_replicas = &|log: LogId| {
-        let partition = image.as_ref().ok().and_then(|image| image.partition(log.topic, log.partition));
-        give_up == GiveUp::Lost && partition.is_some_and(|held| held.replicas.iter().any(|id| *id != identity.node_id))
+    let may_have_copy = &|log: LogId, offset: Offset| {
+        let is_only_replica = image.as_ref().is_ok_and(|image| match image.partition(log.topic, log.partition) {
+            Some(partition) => *partition.replicas == [identity.node_id],
+            None => image.brokers().count() <= 1,
+        });
+        let tiered = image.as_ref().ok().and_then(|image| image.tier().log(log));
+        give_up == GiveUp::Lost && (!is_only_replica || tiered.is_some_and(|tiered| offset < tiered.end_offset()))
     };
-    let consent = discards.then_some(Consent { asks_replicas, before_discard, announce });
+    let consent = discards.then_some(Consent { may_have_copy, before_discard, announce });
     let (mut damaged, mut failures) = find_damage(&storage, &config.data_dir, consent.as_ref());
     let mut wal_losses = Vec::from_iter(recovered.wal_loss);
     for Directory { path, storage, recovered, .. } in &stores.open[1..] {

@@ -156,12 +156,20 @@ def the_replica_with_less_damage_gives_up_first(cx):
     equal([record.value for record in records(cx, topic)], VALUES[::2])
 
 
-@breadth
 @case(nodes=3, only_chronik=True, timeout_s=240)
-def a_forced_repair_asks_no_replica(cx):
+def a_replica_is_damaged_while_another_has_what_it_gave_up(cx):
     topic = written_topic(cx, [3, 1])
     cx.cluster[1].stop()
     damage(cx.cluster[3])
-    assert "counts as whole" in stop_and_repair(cx, cx.cluster[3], "--force").error
+    assert "does not fetch those offsets again" in stop_and_repair(cx, cx.cluster[3], "--force").error
     cx.cluster[3].start()
     equal([record.value for record in records(cx, topic)], VALUES[::2])
+    cx.cluster[1].start()
+    wait_for_problem(cx, "DAMAGED_REPLICAS")
+    move = ["cluster", "move", "-t", topic, "-p", 0, "--yes", "--to"]
+    eventually(lambda: "that node 1 has" in cx.cluster[3].log_tail(1000), "node 3 names the fix")
+    assert "damaged" in commands.run(cx, *move, 3, code=commands.FAILED).error
+    commands.run(cx, *move, 1)
+    keep_only_node_3(cx, topic)
+    equal([record.value for record in records(cx, topic)], VALUES)
+    eventually(lambda: commands.run(cx, "cluster", "status", code=None).code == 0, "the cluster is healthy", timeout_s=60)

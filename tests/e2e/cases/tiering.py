@@ -135,11 +135,22 @@ def damaged_records_are_mended_from_the_store(cx):
     segment = sorted((node.data_dir / "topics" / topic.id / "0").glob("*.log"))[1]
     intact = segment.read_bytes()
     segment.write_bytes(intact.replace(value(SEGMENT), bytes(len(value(SEGMENT)))))
+    repair = ["repair", "-d", node.data_dir, "--accept-data-loss"]
+    assert "object store may have" in commands.run(cx, *repair, bootstrap=False, code=commands.REFUSED).error
     node.start()
     topic.until_readable(SEGMENT)
     equal(topic.offset(EARLIEST_LOCAL), 0)
     assert segment.read_bytes() == intact
     topic.check()
+
+    node.stop()
+    first = segment.with_name(f"{0:020}.log")
+    first.write_bytes(first.read_bytes().replace(value(0), bytes(len(value(0)))))
+    commands.run(cx, *repair, bootstrap=False, code=commands.REFUSED)
+    node.start()
+    eventually(lambda: "no other replica has them" in node.log_tail(1000), "the node finds that the store lacks them", timeout_s=60)
+    node.stop()
+    commands.run(cx, *repair, bootstrap=False)
 
 
 @tiering_case
@@ -162,7 +173,7 @@ def a_repair_keeps_the_commit_of_tiered_records(cx):
     stored = bytearray(segment.read_bytes())
     stored[70] ^= 1
     segment.write_bytes(stored)
-    assert "a transaction" not in commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False).error
+    assert "a transaction" not in commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", "--force", bootstrap=False).error
     node.start()
     _, batches = topic.fetch(1)
     # The attributes of a control batch, and the key of a commit marker.
@@ -188,7 +199,7 @@ def a_second_repair_keeps_the_abort_of_tiered_records(cx):
         stored = bytearray(segment.read_bytes())
         stored[70] ^= 1
         segment.write_bytes(stored)
-        commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False)
+        commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", "--force", bootstrap=False)
         node.start()
         equal(transactions.read(cx, topic.name), [b"plain"])
         _, batches = topic.fetch(1)

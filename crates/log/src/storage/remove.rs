@@ -96,6 +96,7 @@ impl Storage {
                 Ok(()) => {
                     *lists.removed.entry(*id).or_default() += 1;
                     lists.opened.remove(id);
+                    shared.damages.forget_log(*id);
                     shared.leaving.fetch_sub(1, Ordering::Relaxed);
                 }
                 Err(_) => drop(lists.deleted.insert(*id, leaving)),

@@ -11,6 +11,9 @@ use super::peer::Answer;
 use super::{RepairHandles, others, source};
 use crate::partition::display_name;
 
+/// A longer run of damaged offsets is sampled, because a missing file may have had millions.
+const PROBES_MAX: usize = 256;
+
 /// What is known of a segment whose first damaged batch no replica has.
 #[derive(Default)]
 pub(super) struct Loss {
@@ -29,6 +32,9 @@ enum Finding {
 impl Loss {
     /// Asks the other replicas for the rest of the damage, stores the result, and logs it if it is new.
     pub(super) async fn examine(&mut self, handles: &RepairHandles, log: &PartitionLog, at: Place) {
+        if self.logged == Some(Finding::Nowhere) {
+            return;
+        }
         let Some(finding) = self.find(handles, log, at).await else { return };
         let lost = self.offsets.clone().filter(|_| finding == Finding::Nowhere);
         handles.storage.set_lost_offsets(log.id(), at.base, lost.unwrap_or_default());
@@ -55,28 +61,34 @@ impl Loss {
                 offset,
                 "records are damaged on all replicas, and cannot be read. Node {node} has later ones that are damaged here. \
                  {cause}. Fix: put the file back from a backup, or run `chronik-server repair --accept-data-loss` on node {node}: \
-                 this node then copies the rest from there"
+                 this node then copies the rest from there. If that node says the same of this one, add --force there"
             ),
         }
     }
 
-    /// Returns `None` while a replica does not answer. It asks for both ends of each run of damaged offsets.
+    /// Returns `None` while a replica does not answer.
     async fn find(&mut self, handles: &RepairHandles, log: &PartitionLog, at: Place) -> Option<Finding> {
         let image = handles.metadata.image();
         let replicas = others(image.partition(log.id().topic, log.id().partition)?, handles.config.node_id);
-        if self.offsets.is_none() && !replicas.is_empty() {
+        if self.offsets.is_none() {
             self.offsets = Some(log.damaged_offsets(at, now_ms()).ok()?);
         }
-        let ends = Vec::from_iter(self.offsets.iter().flatten().flat_map(|offsets| [offsets.start, offsets.end - 1]));
+        let probes = Vec::from_iter(self.offsets.iter().flatten().flat_map(probed_offsets));
         for id in replicas {
-            for offset in &ends {
+            for offset in &probes {
                 match source::ask_replica(handles, id, log, *offset).await?.0 {
                     Answer::Records(_) => return Some(Finding::PartlyOn(id)),
-                    Answer::None | Answer::Behind => {}
+                    Answer::None => {}
+                    Answer::Behind => break,
                     Answer::Later => return None,
                 }
             }
         }
         Some(Finding::Nowhere)
     }
+}
+
+fn probed_offsets(damaged: &Range<Offset>) -> impl Iterator<Item = Offset> + use<> {
+    let step = (damaged.end.abs_diff(damaged.start) as usize).div_ceil(PROBES_MAX).max(1);
+    (damaged.start..damaged.end - 1).step_by(step).chain([damaged.end - 1])
 }

@@ -12,6 +12,7 @@
 //! [`docs/replication.md`]: ../../../../docs/replication.md
 
 mod copy;
+mod given_up;
 mod inventory;
 mod leader;
 mod lost;
@@ -117,8 +118,9 @@ async fn work(handles: &RepairHandles) {
     let (mut verifier, mut verifications) = (Verifier::default(), handles.partitions.verifications.subscribe());
     // The first look covers damage that was known before the waker was set.
     let mut look_at = Some(Instant::now() + LOOK_EVERY);
+    let mut given_up = given_up::Watch::new();
     loop {
-        let due_at = inventory.next_at.min(scrub.next_at().unwrap_or(inventory.next_at));
+        let due_at = [scrub.next_at(), given_up.next_at].into_iter().flatten().fold(inventory.next_at, Instant::min);
         match look_at {
             Some(at) => tokio::time::sleep_until(at.min(due_at).into()).await,
             None => tokio::select! {
@@ -131,6 +133,7 @@ async fn work(handles: &RepairHandles) {
             inventory.step(&handles.storage, |id| display_name(&handles.metadata.image(), id));
             scrub.step(handles);
         });
+        given_up.step(handles).await;
         let reads_on = verifier.step(handles);
         let pause = if repair.look(handles).await || reads_on { Duration::ZERO } else { LOOK_EVERY };
         look_at = (!repair.is_idle() || !verifier.is_idle()).then(|| Instant::now() + pause);
@@ -146,6 +149,8 @@ enum Outcome {
     Diverged,
     /// An in-sync replica or an eligible leader never got them.
     Unreplicated,
+    /// An operator has given up records that another replica has.
+    GivenUp,
     Later,
     /// There is more to do.
     Continues,
@@ -206,7 +211,7 @@ impl Repair {
             let outcome = mend(handles, segment, attempt).await;
             let pause = match outcome {
                 Outcome::Continues => Duration::ZERO,
-                Outcome::Lost => LOST_AGAIN,
+                Outcome::Lost | Outcome::GivenUp => LOST_AGAIN,
                 Outcome::Mended | Outcome::Diverged | Outcome::Unreplicated | Outcome::Later => AGAIN,
             };
             attempt.next = Instant::now() + pause;
@@ -214,7 +219,7 @@ impl Repair {
             match outcome {
                 Outcome::Mended => handles.storage.forget_damaged(segment.log, segment.base),
                 Outcome::Lost | Outcome::Diverged => handles.storage.set_lost(segment.log, segment.base, true),
-                Outcome::Unreplicated | Outcome::Later | Outcome::Continues => handles.storage.set_lost(segment.log, segment.base, false),
+                Outcome::Unreplicated | Outcome::GivenUp | Outcome::Later | Outcome::Continues => handles.storage.set_lost(segment.log, segment.base, false),
             }
             handles.storage.set_unreplicated(segment.log, segment.base, matches!(outcome, Outcome::Unreplicated));
         }
@@ -265,6 +270,16 @@ async fn mend(handles: &RepairHandles, segment: DamagedSegment, attempt: &mut At
                     debug!(partition, segment = base, "the repaired segment cannot be indexed: {error}");
                     attempt.place = Place::start_of(base);
                     return Outcome::Later;
+                }
+                match given_up::find_holder(handles, &log).await {
+                    Ok(None) => {}
+                    Ok(Some(given_up::Holder { node_id, offset })) => {
+                        error!(partition, offset, "this replica has given up records that node {node_id} has, so it counts as damaged. \
+                            Fix: move the partition off this node and back, with `chronik-server cluster move`. If this node leads \
+                            read-only followers, make node {node_id} the leader, and start this one on an empty data directory");
+                        return Outcome::GivenUp;
+                    }
+                    Err(given_up::NoAnswer) => return Outcome::Later,
                 }
                 info!(partition, segment = base, from = ?attempt.sources, "the damaged segment is repaired");
                 return Outcome::Mended;

@@ -35,8 +35,8 @@ pub type Announce<'a> = dyn Fn(&str, &[Range<Offset>], bool) + 'a;
 
 /// The operator's consent to give up damaged records.
 pub struct Consent<'a> {
-    /// Returns whether the log keeps its damage until the running node has found that no other replica has those records.
-    pub asks_replicas: &'a dyn Fn(LogId) -> bool,
+    /// Returns whether the damage from an offset on stays until the running node has found no other copy of those records.
+    pub may_have_copy: &'a dyn Fn(LogId, Offset) -> bool,
     pub before_discard: &'a BeforeDiscard<'a>,
     pub announce: &'a Announce<'a>,
 }
@@ -91,7 +91,7 @@ fn examine<'a>(
         is_left: true,
         has_doubtful_transactions: false,
     };
-    let may_be_elsewhere = consent.is_some_and(|consent| (consent.asks_replicas)(log.id()))
+    let may_be_elsewhere = consent.is_some_and(|consent| (consent.may_have_copy)(log.id(), damage.offset))
         && !may_give_up(&log.damaged_offsets(place, now_ms())?, &storage.lost_offsets(log.id(), base));
     let Some(Consent { before_discard, announce, .. }) = consent.filter(|_| !may_be_elsewhere) else {
         storage.note_damaged(log.id(), base);
@@ -101,8 +101,12 @@ fn examine<'a>(
         Some(discarder) => discarder,
         None => discarder.insert(before_discard(log)?),
     };
-    damage.discarded =
-        discarder.discard_after(place, now_ms(), &|lost, is_doubtful| announce(&damage.cause, lost, is_doubtful))?;
+    damage.discarded = discarder.discard_after(place, now_ms(), &|lost, is_doubtful| {
+        announce(&damage.cause, lost, is_doubtful);
+        lost.iter().for_each(|offsets| storage.set_given_up(log.id(), offsets.clone(), true));
+        // The command may be interrupted. Its last attempt reports a failure.
+        let _ = storage.save_damaged_segments();
+    })?;
     storage.forget_damaged(log.id(), base);
     Ok(Some(Damage { is_left: false, has_doubtful_transactions: discarder.is_doubtful(), ..damage }))
 }

@@ -59,8 +59,13 @@ async fn read_tiered(handles: &RepairHandles, log: &PartitionLog, offset: Offset
     }
     let request = ReadRequest { offset, max_bytes: READ_BYTES, end_offset, at_least_one: true, now_ms: now_ms() };
     let read = tiered.until_cached(Instant::now() + STORE_PATIENCE, || tiered.read(request, ReadPurpose::Search)).await;
+    let is_lost = || {
+        let held = tiered.cache.as_ref().zip(tiered.log.segments_from(offset).next());
+        held.is_some_and(|(cache, segment)| cache.is_lost(log.id(), segment.id))
+    };
     match read.ok().and_then(|(outcome, _)| outcome.to_vec().ok()).filter(|bytes| !bytes.is_empty()) {
         Some(bytes) => Answer::Records(Records { bytes: Bytes::from(bytes), high_watermark }),
+        None if is_lost() => Answer::None,
         // The status names the cause.
         None => Answer::Later,
     }

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use chronik_runtime::task::spawn_local;
 use chronik_state::ids::LogId;
+use chronik_tier::segment::TierError;
+use chronik_tier::{ErrorKind, StoreError};
 use tokio::time::{Instant, timeout};
 
 use super::thread::Worker;
@@ -45,6 +47,11 @@ async fn load(worker: Rc<Worker>, log: LogId, directory: Arc<str>, item: Item) {
     // Retention may have deleted the segment meanwhile.
     if worker.manager.metadata.image().tier().log(log).is_some_and(|tiered| tiered.contains(item.segment.id)) {
         worker.tier.board.note_read(log, item.segment.end_offset, loaded.as_ref().err());
+        let is_lost = matches!(
+            loaded,
+            Err(TierError::Damaged(_) | TierError::Store(StoreError { kind: ErrorKind::NotFound, .. }))
+        );
+        worker.tier.cache.set_lost(log, item.segment.id, is_lost);
     }
     worker.tier.cache.finish(log, item, loaded.ok());
     wake_readers(&worker, [log].into());

@@ -51,6 +51,8 @@ struct State {
     queue: Vec<(LogId, Arc<str>, Item)>,
     /// The partitions whose readers wait for room.
     crowded: BTreeSet<LogId>,
+    /// The segments whose last load has found an object missing or damaged.
+    lost: BTreeSet<(LogId, SegmentId)>,
 }
 
 /// A chunk of a segment, or a part of its index.
@@ -78,6 +80,7 @@ impl TierCache {
             are_indexes_full: false,
             queue: Vec::new(),
             crowded: BTreeSet::new(),
+            lost: BTreeSet::new(),
         };
         TierCache {
             state: Mutex::new(state),
@@ -116,6 +119,16 @@ impl TierCache {
     /// Returns the items to load, each with its partition and that partition's directory in the store.
     pub(crate) fn take_requests(&self) -> Vec<(LogId, Arc<str>, Item)> {
         mem::take(&mut self.state.lock().queue)
+    }
+
+    pub(crate) fn set_lost(&self, log: LogId, segment: SegmentId, is_lost: bool) {
+        let lost = &mut self.state.lock().lost;
+        _ = if is_lost { lost.insert((log, segment)) } else { lost.remove(&(log, segment)) };
+    }
+
+    /// Returns whether the last load from a segment has failed although the store has answered.
+    pub(crate) fn is_lost(&self, log: LogId, segment: SegmentId) -> bool {
+        self.state.lock().lost.contains(&(log, segment))
     }
 
     /// Stores the result of a load; `None` if it has failed.
