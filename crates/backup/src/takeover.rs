@@ -1,7 +1,10 @@
 //! Hands a journal to another cluster by a seal, on an operator's command or at the start of an empty cluster.
 
+use std::collections::BTreeSet;
+
 use chronik_client::backup::JournalStatus;
 use chronik_client::{Cluster, Metadata, Topics};
+use chronik_operations::acls::{known_acl, read_stored};
 use chronik_operations::backup_query::journal_status;
 use chronik_operations::configs::TOPIC;
 use chronik_state::backup::dispute::may_take_over;
@@ -9,10 +12,11 @@ use chronik_state::backup::journal::Start;
 use chronik_state::backup::liveness::takeover_watch_ms;
 use chronik_tier::ErrorKind;
 use chronik_tier::backup::journal::StoredEntry;
-use chronik_tier::backup::{Repository, Topic};
+use chronik_tier::backup::{Contents, Repository, Topic};
 use chronik_units::text::{harmless, listed};
 use chronik_units::time::{now_ms, rfc3339};
 
+use crate::access::missing_users;
 use crate::catalogue::Catalogue;
 use crate::chain::Chain;
 use crate::error::Error;
@@ -81,11 +85,12 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
         Some(_) => {}
     }
     let saved = match head.newest_number {
-        Some(newest) => topics_at(&chain, newest).await,
-        None => Ok(Vec::new()),
+        Some(newest) => contents_at(&chain, newest).await,
+        None => Ok(Contents::default()),
     };
     // A takeover also ends a damaged journal.
-    let mut saved = if matches!(saved, Err(Error::BrokenJournal { .. })) { Vec::new() } else { saved? };
+    let saved = if matches!(saved, Err(Error::BrokenJournal { .. })) { Contents::default() } else { saved? };
+    let (parts, mut saved) = (missing_parts(cluster, &metadata, &saved).await, saved.topics);
     saved.retain(|topic| !is_registry(topic));
     let namesakes = Vec::from_iter(saved.extract_if(.., |topic| metadata.topics.contains_key(&topic.name)));
     let others = not_restored(cluster, &metadata, &namesakes).await;
@@ -104,6 +109,13 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
         }
         observer.remark(&format!("warning: {found}, and {lacks}. Restore them by name before their points expire"));
     }
+    if !parts.is_empty() {
+        let (parts, until) = (parts.join(","), rfc3339(head.newest_ms));
+        observer.remark(&format!(
+            "warning: {found}, and this cluster lacks some of its {parts}. A restore of named topics leaves them out. To get them \
+             before their points expire, restore any small topic with --prefix, `--until {until}` and `--include {parts} --allow-wider-access`"
+        ));
+    }
     if head.is_last {
         return Ok(());
     }
@@ -119,6 +131,21 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
         Some(status) if status.writer_id == Some(writer_id) => Ok(()),
         _ => refuse("which still writes it", WRITER_LIVES),
     }
+}
+
+/// Returns the parts of `--include` of which the cluster lacks something, as far as the user may see them.
+async fn missing_parts(cluster: &Cluster, metadata: &Metadata, saved: &Contents) -> Vec<&'static str> {
+    let lacks_users =
+        !saved.users.is_empty() && missing_users(cluster, &saved.users).await.is_ok_and(|users| !users.is_empty());
+    let lacks_acls = !saved.acls.is_empty()
+        && read_stored(cluster).await.is_ok_and(|(live, _)| {
+            let live = BTreeSet::from_iter(live.iter().filter_map(known_acl));
+            saved.acls.iter().filter_map(known_acl).any(|acl| !live.contains(&acl))
+        });
+    let lacks_schemas =
+        saved.topics.iter().any(|topic| is_registry(topic) && !metadata.topics.contains_key(&topic.name));
+    let parts = [("users", lacks_users), ("acls", lacks_acls), ("schemas", lacks_schemas)];
+    parts.into_iter().filter_map(|(part, is_missing)| is_missing.then_some(part)).collect()
 }
 
 /// Returns the names of the `saved` topics whose namesakes in the cluster are neither they nor restored from them.
@@ -137,9 +164,9 @@ async fn own_status(repository: &Repository, cluster: &Cluster) -> Option<Journa
     journal_status(cluster).await.filter(|status| status.url == repository.store.url())
 }
 
-async fn topics_at(chain: &Chain<'_>, number: u64) -> Result<Vec<Topic>, Error> {
+async fn contents_at(chain: &Chain<'_>, number: u64) -> Result<Contents, Error> {
     let point = chain.read(number).await?;
-    Ok(chain.snapshot(&point).await?.definitions.topics)
+    Ok(chain.snapshot(&point).await?.into_contents())
 }
 
 /// Seals the journal for a cluster, also if it grows or its end is damaged. Returns the number of the seal.
@@ -245,7 +272,7 @@ pub async fn borrow(repository: &Repository) -> Result<u64, Error> {
 
 /// Returns the highest replication factor among the topics of a point.
 pub async fn replicas_max(repository: &Repository, number: u64) -> Result<usize, Error> {
-    let topics = topics_at(&Chain::new(repository), number).await?;
+    let topics = contents_at(&Chain::new(repository), number).await?.topics;
     Ok(topics.iter().map(|topic| topic.replication_factor as usize).max().unwrap_or(0))
 }
 

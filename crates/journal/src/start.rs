@@ -51,10 +51,8 @@ pub(crate) async fn restore_if_empty(
     repository: &Repository,
 ) -> Result<(), String> {
     // Its operator has deleted the topics, and perhaps users and ACLs. A cluster with `restore_if_empty` owns the journal instead.
-    if journal.config.source.is_some()
-        && topics(journal) == Topics::None
-        && journal.node.metadata.image().has_restored_records()
-    {
+    let was_restored = journal.node.metadata.image().has_restored_records();
+    if journal.config.source.is_some() && was_restored && topics(journal) == Topics::None {
         info!(
             "the cluster was restored before, so `backup.restore_from` has no effect until a start on empty data directories"
         );

@@ -1,5 +1,7 @@
 """A restore refuses before its first write, and `--dry-run` refuses the same."""
 
+import re
+
 from harness import acls, commands
 from harness.backups import Backups, destroy, run_as
 from harness.commands import INCOMPLETE, REFUSED
@@ -157,9 +159,28 @@ def the_successor_of_a_cluster_brings_back_no_revoked_acl(cx):
     commands.run(cx, "acl", "add", *grant)
     produce_lines(cx, cx.topic(name="pay"), "paid")
     restore = ["restore", "pay", "--prefix", "old.", "--include", "acls", "--until", journal.wait()]
+    (other := cx.directory / "other-store").mkdir()
+    commands.run(cx, "backup", "create", "--store", other)
     commands.run(cx, "acl", "remove", *grant, "--yes")
     journal.wait()
     destroy(cx, journal.nodes)
     journal.start().wait()
     assert "leaver" in journal.backups.run(*restore, code=REFUSED).error
+    assert "leaver" in commands.run(cx, "backup", *restore[:-2], "--store", other, code=REFUSED).error
     journal.backups.run(*restore, "--allow-wider-access")
+
+
+@case(fresh=True, only_chronik=True, timeout_s=240)
+def a_takeover_names_the_acls_that_were_not_restored(cx):
+    journal = Journal(cx, Directory(cx))
+    cx.broker.tables["acl"] = CLOSED
+    journal.start()
+    commands.run(cx, "acl", "add", "--user", "reader", "--operation", "Read", "--topic", "pay")
+    produce_lines(cx, cx.topic(name="pay"), "paid")
+    journal.wait()
+    destroy(cx, journal.nodes)
+    journal.start().backups.run("restore", "pay")
+    warning = journal.backups.run("take-over", "--yes", "-b", cx.bootstrap).error
+    advice = re.search("lacks some of its acls.*`(--until .*)` and `(.*)`", warning).groups()
+    journal.backups.run("restore", "pay", "--prefix", "spare.", *" ".join(advice).split())
+    assert any(acl["name"] == "pay" for acl in commands.document(cx, "acl", "list"))

@@ -68,7 +68,14 @@ pub(super) async fn check(
     let copies = readers::plan(options, &topics, live, &merged, observer)?;
     let restored = Protection { acls: merged.with(copies.all().cloned()), mode: *mode };
     let originals = Protection { mode: live.strictest_mode, ..restored.clone() };
-    let comparison = Comparison { saved, originals: &originals, restored: &restored, copies: &copies, is_own };
+    let comparison = Comparison {
+        saved,
+        originals: &originals,
+        restored: &restored,
+        copies: &copies,
+        is_own: maker == Maker::ThisCluster,
+        is_successor: maker == Maker::Predecessor,
+    };
     report(&comparison.exposures(&topics), options, summary, observer)?;
     // The restored ACLs may open topics that the user cannot see. In the own cluster, any further topic needs consent.
     let hidden = match maker == Maker::ThisCluster || contents.acls.is_empty() || mode.is_unknown() {

@@ -1,17 +1,22 @@
 //! Finds out how the cluster that made a backup is related to the one that restores it.
 
-use chronik_client::{Cluster, Topics};
+use chronik_client::{Cluster, Metadata, Topics};
+use chronik_operations::configs::TOPIC;
 use chronik_tier::backup::{Repository, Summary};
 
 use crate::catalogue::Catalogue;
 use crate::chain::Chain;
+use crate::configs;
 use crate::error::Error;
 use crate::options::RestoreOptions;
+
+/// The first request mostly decides.
+const TOPICS_PER_REQUEST: usize = 100;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Maker {
     ThisCluster,
-    /// This cluster has taken over its journal, and so continues its users, ACLs and schemas.
+    /// This cluster has taken over its journal or its topics, and so may continue its users, ACLs and schemas.
     Predecessor,
     OtherCluster,
 }
@@ -23,19 +28,16 @@ impl Maker {
         cluster: &Cluster,
         repository: &Repository,
     ) -> Result<Maker, Error> {
-        let cluster_id = cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default();
+        let metadata = cluster.metadata(Topics::All).await?;
+        let cluster_id = metadata.cluster_id.clone().unwrap_or_default();
         if cluster_id == summary.cluster_id {
             return Ok(Maker::ThisCluster);
         }
         if options.automatic_number.is_some() {
             return Ok(Maker::OtherCluster);
         }
-        // A backup by its ID is the way out of an unreadable journal.
-        let Ok((_, last)) = Chain::new(repository).last_readable().await else { return Ok(Maker::OtherCluster) };
-        let head = &last.entry.head;
-        let has_written = |base: &Summary| head.owns_base(base.journal_id) && base.cluster_id == summary.cluster_id;
-        let is_predecessor = head.cluster_id == cluster_id
-            && (has_written(summary) || Catalogue::load(repository).await?.summaries.iter().any(has_written));
+        let is_predecessor = has_taken_journal(&cluster_id, summary, repository).await?
+            || has_restored_topics(&metadata, summary, cluster, repository).await;
         Ok(if is_predecessor { Maker::Predecessor } else { Maker::OtherCluster })
     }
 
@@ -43,4 +45,40 @@ impl Maker {
     pub(super) fn is_own(self) -> bool {
         self != Maker::OtherCluster
     }
+}
+
+async fn has_taken_journal(cluster_id: &str, summary: &Summary, repository: &Repository) -> Result<bool, Error> {
+    // A backup by its ID is the way out of an unreadable journal.
+    let Ok((_, last)) = Chain::new(repository).last_readable().await else { return Ok(false) };
+    let head = &last.entry.head;
+    let has_written = |base: &Summary| head.owns_base(base.journal_id) && base.cluster_id == summary.cluster_id;
+    Ok(head.cluster_id == cluster_id
+        && (has_written(summary) || Catalogue::load(repository).await?.summaries.iter().any(has_written)))
+}
+
+/// Returns whether an earlier restore has brought back a topic of the backup under its name. That outlasts the points of the
+/// journal, and holds for any store.
+async fn has_restored_topics(
+    metadata: &Metadata,
+    summary: &Summary,
+    cluster: &Cluster,
+    repository: &Repository,
+) -> bool {
+    if metadata.topics.values().all(|topic| topic.is_internal) {
+        return false;
+    }
+    let Ok(backup) = repository.manifest(&summary.id).await else { return false };
+    let names = backup.contents.topics.iter().map(|topic| topic.name.as_str());
+    let names = Vec::from_iter(names.filter(|name| metadata.topics.contains_key(*name)));
+    for names in names.chunks(TOPICS_PER_REQUEST) {
+        let described = configs::describe(cluster, TOPIC, names).await.unwrap_or_default();
+        if described
+            .iter()
+            .filter_map(|topic| topic.lineage.as_ref())
+            .any(|lineage| lineage.cluster_id == summary.cluster_id)
+        {
+            return true;
+        }
+    }
+    false
 }

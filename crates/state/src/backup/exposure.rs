@@ -60,6 +60,8 @@ pub struct Comparison<'a> {
     pub copies: &'a CopyAcls,
     /// The cluster has made the backup.
     pub is_own: bool,
+    /// It has taken over the journal of the one that has, but perhaps not its ACLs.
+    pub is_successor: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -159,7 +161,9 @@ impl<'a> Comparison<'a> {
 
     /// The ACLs of a name outlive its topic, and may have revoked a saved reader. So a copy is compared with them too.
     fn beside_old_name(&self, topic: &RestoredTopic<'a>) -> Option<RestoredTopic<'a>> {
-        let is_orphan = self.is_own && topic.name != topic.saved_name && topic.namesake != Namesake::Original;
+        let is_orphan = (self.is_own || self.is_successor)
+            && topic.name != topic.saved_name
+            && topic.namesake != Namesake::Original;
         (is_orphan && Readers::of(&self.originals.acls, topic.saved_name).has_acls)
             .then_some(RestoredTopic { namesake: Namesake::Original, ..*topic })
     }

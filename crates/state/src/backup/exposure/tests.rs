@@ -20,7 +20,9 @@ fn protection(mode: AclMode, acls: &[&Acl]) -> Protection {
 
 fn causes(saved: &Protection, restored: &Protection, topic: RestoredTopic<'_>) -> Vec<(Cause, bool)> {
     let copies = CopyAcls::default();
-    let found = Comparison { saved, originals: restored, restored, copies: &copies, is_own: false }.exposures(&[topic]);
+    let found =
+        Comparison { saved, originals: restored, restored, copies: &copies, is_own: false, is_successor: false }
+            .exposures(&[topic]);
     found.keys().map(|exposure| (exposure.cause, exposure.needs_consent)).collect()
 }
 
@@ -103,7 +105,14 @@ fn a_grant_beyond_the_restored_topics_needs_consent() {
 fn a_weak_or_silent_node_takes_no_protection_away() {
     let (acl, copies) = (read(Allow, "User:ann", "pay"), CopyAcls::default());
     let (strict, weak) = (protection(AclMode::Open, &[&acl]), protection(AclMode::Disabled, &[&acl]));
-    let comparison = Comparison { saved: &weak, originals: &strict, restored: &weak, copies: &copies, is_own: true };
+    let comparison = Comparison {
+        saved: &weak,
+        originals: &strict,
+        restored: &weak,
+        copies: &copies,
+        is_own: true,
+        is_successor: false,
+    };
     let found = comparison.exposures(&[RestoredTopic { name: "old.pay", namesake: Namesake::Original, ..PAY }]);
     assert!(found.keys().any(|exposure| exposure.needs_consent));
     assert_eq!(AclMode::Disabled.with_silent_node(AclMode::Unknown), AclMode::Unknown);
