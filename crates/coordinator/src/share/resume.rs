@@ -71,6 +71,12 @@ impl SharePartitionManager {
             return Some(());
         }
         let group = self.registry.lock().group(self, thread, group_id);
+        // The opening of a mirror keeps its leader, which claims nothing by itself.
+        for led in ids.iter().filter_map(|id| group.led(*id)) {
+            if led.epochs.leader < image.epoch_of_reused_offsets(led.partition.id) {
+                led.confirm(None);
+            }
+        }
         group.load(self, thread, &ids, |_, _| true).await?;
         // Each change begins with the start of the log. A group without a change to store would retire first.
         for led in ids.iter().filter_map(|id| group.led(*id)) {

@@ -45,10 +45,13 @@ impl Image {
     /// records take their offsets only from its opening on.
     pub fn epoch_of_reused_offsets(&self, log: LogId) -> LeaderEpoch {
         let unclean_epoch = self.partition(log.topic, log.partition).map_or(0, |partition| partition.unclean_epoch);
-        if unclean_epoch == 0 || self.links().mirror(log.topic).is_none() {
-            return unclean_epoch;
+        match self.links().mirror(log.topic).filter(|_| unclean_epoch > 0) {
+            None => unclean_epoch,
+            Some(mirror) if mirror.phase.is_open() => {
+                self.links().partition(log).opened_epoch.unwrap_or(0).max(unclean_epoch)
+            }
+            Some(_) => 0,
         }
-        self.links().partition(log).opened_epoch.map_or(0, |opened_epoch| opened_epoch.max(unclean_epoch))
     }
 }
 
