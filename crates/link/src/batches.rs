@@ -3,7 +3,9 @@
 use std::ops::Range;
 
 use chronik_log::batch::{self, BatchError, BatchView, ValidBatch};
-use chronik_log::records::{OwnedBatch, check_restored, dated_filler, marker_of, restored_from, restored_in_epoch};
+use chronik_log::records::{
+    OwnedBatch, check_restored, dated_filler, marker_filler, marker_of, restored_from, restored_in_epoch,
+};
 use chronik_state::ids::{LeaderEpoch, Offset, ProducerId};
 use chronik_state::link::{AbortedFilter, BatchKind, SourceBatch};
 use chronik_state::partition::compaction::Expiry;
@@ -93,10 +95,14 @@ impl<'a> Batches<'a> {
     pub(crate) fn fillers(&self, offsets: Range<Offset>, epoch: LeaderEpoch) -> impl Iterator<Item = OwnedBatch> {
         let later = &self.valid[self.valid.partition_point(|batch| batch.last_offset() < offsets.start)..];
         let covered = later.iter().take_while(|batch| batch.base_offset() < offsets.end);
-        let time_ms = covered.map(|batch| batch.max_timestamp()).max().unwrap_or(-1);
+        let time_ms = covered.clone().map(|batch| batch.max_timestamp()).max().unwrap_or(-1);
+        let whole = covered.filter(|batch| !batch.is_compacted());
+        let skipped: i64 =
+            whole.map(|batch| offsets.end.min(batch.last_offset() + 1) - offsets.start.max(batch.base_offset())).sum();
+        let filler = if skipped == offsets.end - offsets.start { marker_filler } else { dated_filler };
         offsets.clone().step_by(FILLER_OFFSETS_MAX as usize).map(move |base_offset| {
             let last_offset = offsets.end.min(base_offset + FILLER_OFFSETS_MAX) - 1;
-            dated_filler(BatchBounds { base_offset, last_offset, epoch }, time_ms)
+            filler(BatchBounds { base_offset, last_offset, epoch }, time_ms)
         })
     }
 }
@@ -176,6 +182,14 @@ mod tests {
         let batches = Batches::read(&bytes, 0, Vec::new(), 100);
         let time_of = |offsets| batches.fillers(offsets, 0).next().unwrap().as_valid().max_timestamp();
         assert_eq!([1..3, 3..4].map(time_of), [69, -1]);
+    }
+
+    #[test]
+    fn only_a_filler_without_compacted_offsets_says_so() {
+        let bytes = three_records();
+        let batches = Batches::read(&bytes, 0, Vec::new(), 100);
+        let says_so = |offsets| batches.fillers(offsets, 0).next().unwrap().as_valid().is_marker_filler();
+        assert_eq!([0..3, 1..3, 0..4, 3..4].map(says_so), [true, true, false, false]);
     }
 
     #[test]

@@ -244,6 +244,11 @@ impl<'a> BatchView<'a> {
         self.bytes.len() == HEADER_BYTES && self.record_count() == 0 && self.producer_id() < 0
     }
 
+    /// Whether it is a [`marker_filler`](crate::records::marker_filler).
+    pub fn is_marker_filler(&self) -> bool {
+        self.is_filler() && self.base_timestamp() >= 0
+    }
+
     /// Returns the time of the markers and aborted batches that a filler of a restore or a mirror has replaced.
     pub fn filler_time(&self) -> Option<i64> {
         Some(self.max_timestamp()).filter(|time_ms| self.is_filler() && *time_ms > 0)

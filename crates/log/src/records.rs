@@ -21,6 +21,6 @@ pub use reader::{Record, RecordError, Records, read, read_from, take_varint};
 pub use rebuild::{Codec, rebuild};
 pub use restore::{RESTORE_PREFIX, check_restored, restored_batch, restored_from, restored_in_epoch};
 pub use schema_ids::{AcceptedIds, SchemaId, check_with_ids};
-pub use thin::{dated_filler, filler, trim_filler};
+pub use thin::{dated_filler, filler, marker_filler, trim_filler};
 pub(crate) use thin::{header_of, thin};
 pub use unpack::decompress_bytes;

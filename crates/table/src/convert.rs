@@ -159,11 +159,13 @@ impl Converter {
     ) -> Result<Offset, Trouble> {
         let (mut next_offset, mut converted) = (offsets.start, 0);
         let is_copy = self.histories[partition].is_copied(batch.leader_epoch());
-        let gaps_are_removals = self.is_compacted || !is_copy;
+        let may_be_compacted = !batch.is_marker_filler();
+        let gaps_are_removals = (self.is_compacted || !is_copy) && may_be_compacted;
+        let gaps_were_removals = self.was_compacted && may_be_compacted;
         let pass_compacted = |converter: &mut Converter, compacted: Range<Offset>| {
             if !compacted.is_empty() && gaps_are_removals {
                 converter.pass_removed(partition, compacted.end, high_watermark);
-            } else if !compacted.is_empty() && converter.was_compacted {
+            } else if !compacted.is_empty() && gaps_were_removals {
                 converter.pass_unread(partition, compacted.end, high_watermark);
             }
         };
@@ -197,7 +199,7 @@ impl Converter {
         if count > 0 && is_copy {
             self.progress.pass_hole();
         }
-        if count > 0 && gaps_are_removals {
+        if count > 0 && (gaps_are_removals || gaps_were_removals) {
             let gap = Gap::Compacted { count, delete_retention_ms: self.delete_retention_ms, is_copy };
             self.progress.pass_gap(partition, gap, self.reading)?;
             self.progress.pass_compacted(partition, next_offset);

@@ -15,6 +15,7 @@ mod reverse;
 mod selection;
 mod source;
 mod status;
+mod tables;
 mod verify;
 
 use crate::arguments::OldFlags;

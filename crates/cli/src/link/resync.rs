@@ -25,8 +25,9 @@ pub(super) async fn run(arguments: &ChangeArguments, cluster: &Cluster) -> Resul
         return Ok(change::finish(arguments, refused));
     }
     status.topics.iter().for_each(|mirror| print::remark(&loss(mirror)));
+    let names: Vec<&str> = status.topics.iter().map(|mirror| mirror.topic.name.as_str()).collect();
+    super::tables::warn_of_new_copies(cluster, &names).await;
     if !arguments.dry_run {
-        let names: Vec<&str> = status.topics.iter().map(|mirror| mirror.topic.name.as_str()).collect();
         confirm(cluster, &format!("delete the records of {}", listed("topic", &names)), arguments.yes).await?;
     }
     let changed = change::send(cluster, (Action::Resync, &WORDS), &status.topics, successor, arguments.dry_run).await;

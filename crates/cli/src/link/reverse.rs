@@ -79,6 +79,8 @@ async fn reverse_all(arguments: &ReverseArguments, old: &OldFlags, cluster: &Clu
     let output = arguments.output.output;
     list_dropped(pairs.iter().zip(&plans), output);
     pairs.iter().zip(&plans).for_each(|(pair, plan)| warn_of_heads(pair, plan));
+    let copied_again = pairs.iter().zip(&plans).filter(|(_, plan)| plan.is_copied_again());
+    super::tables::warn_of_new_copies(cluster, &Vec::from_iter(copied_again.map(|(pair, _)| pair.name.as_str()))).await;
 
     let mut changed: Vec<Changed> = done.iter().map(|pair| (row(pair, None), Ok("already reversed"))).collect();
     changed.extend(excluded.iter().map(|pair| (row(pair, None), Err(not_selected(pair)))));

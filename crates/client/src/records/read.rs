@@ -75,6 +75,11 @@ impl<'a> Batch<'a> {
         i32::from_be_bytes(self.field(12))
     }
 
+    /// Whether a link or a restore has written it for markers and aborted records alone, and so not for compacted ones.
+    pub fn is_marker_filler(&self) -> bool {
+        self.record_count() == 0 && self.producer_id() < 0 && i64::from_be_bytes(self.field(27)) >= 0
+    }
+
     /// The highest timestamp of its records.
     pub fn max_timestamp_ms(&self) -> i64 {
         i64::from_be_bytes(self.field(35))

@@ -22,6 +22,12 @@ pub fn dated_filler(bounds: BatchBounds, max_timestamp: TimestampMs) -> OwnedBat
     OwnedBatch::finish(vec![0; HEADER_BYTES], &HeaderFields { max_timestamp, ..empty_header(bounds) })
 }
 
+/// As [`dated_filler`], for offsets that never had a record for consumers. Its base timestamp tells it from one for compacted records.
+pub fn marker_filler(bounds: BatchBounds, max_timestamp: TimestampMs) -> OwnedBatch {
+    let header = HeaderFields { base_timestamp: max_timestamp, max_timestamp, ..empty_header(bounds) };
+    OwnedBatch::finish(vec![0; HEADER_BYTES], &header)
+}
+
 /// Makes a filler at the start of `batches` begin at `offset`, where the log of a follower ends.
 pub fn trim_filler(batches: &mut [u8], offset: Offset) {
     let Ok(first) = BatchView::parse(batches) else { return };

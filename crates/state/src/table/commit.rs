@@ -107,7 +107,7 @@ pub struct Found {
 pub enum Stop {
     #[error(
         "the table belongs to an earlier topic of this name. `table rebuild` replaces its rows; `table resume` keeps them, \
-         and adds all records of the new topic"
+         and adds all records of the new topic, also those that a link has copied a second time"
     )]
     OtherTopic,
     #[error(

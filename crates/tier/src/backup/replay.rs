@@ -9,7 +9,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use chronik_log::batch;
 use chronik_log::records::{
-    OwnedBatch, RESTORE_PREFIX, dated_filler, first_since, first_within, marker_of, restored_batch,
+    OwnedBatch, RESTORE_PREFIX, dated_filler, first_since, first_within, marker_filler, marker_of, restored_batch,
 };
 use chronik_state::backup::{Markers, REQUEST_BATCHES_MAX, REQUEST_OFFSETS_MAX};
 use chronik_state::partition::stream::BatchBounds;
@@ -27,6 +27,8 @@ pub struct Replay {
     next_offset: i64,
     /// The newest timestamp of the markers and aborted batches that the next filler covers.
     skipped_ms: Option<i64>,
+    /// The number of their offsets. Compaction has emptied any others.
+    skipped_offsets: i64,
     requests: Vec<Request>,
 }
 
@@ -48,6 +50,7 @@ impl Replay {
             markers,
             next_offset,
             skipped_ms: None,
+            skipped_offsets: 0,
             requests: Vec::new(),
         }
     }
@@ -70,6 +73,9 @@ impl Replay {
             }
             if batch.is_control() || batch.is_filler() || (batch.is_transactional() && !is_committed()) {
                 self.skipped_ms = self.skipped_ms.max(Some(batch.max_timestamp()));
+                if batch.is_marker_filler() || !batch.is_compacted() {
+                    self.skipped_offsets += self.offsets.end.min(batch.last_offset() + 1) - batch.base_offset();
+                }
             } else if let Some(restored) = restored_batch(&batch, &self.offsets)? {
                 self.fill_to(batch.base_offset());
                 self.push(&restored);
@@ -86,10 +92,12 @@ impl Replay {
     }
 
     fn fill_to(&mut self, offset: i64) {
+        let has_only_skipped = std::mem::take(&mut self.skipped_offsets) == offset - self.next_offset;
+        let filler = if has_only_skipped { marker_filler } else { dated_filler };
         while self.next_offset < offset {
             let last_offset = offset.min(self.next_offset.saturating_add(FILLER_OFFSETS_MAX)) - 1;
             let time_ms = self.skipped_ms.take_if(|_| last_offset + 1 == offset).unwrap_or(-1);
-            self.push(&dated_filler(BatchBounds { base_offset: self.next_offset, last_offset, epoch: -1 }, time_ms));
+            self.push(&filler(BatchBounds { base_offset: self.next_offset, last_offset, epoch: -1 }, time_ms));
         }
     }
 

@@ -1,0 +1,48 @@
+"""The table of a mirror tells the gaps of markers from those of compaction."""
+
+from harness import commands, tables, transactions
+from harness.context import equal, eventually
+from harness.links import linked, wait_until_equal
+from harness.records import produce_all
+from harness.registry import case
+
+TABLE = {"chronik.table": "append", "chronik.table.interval.ms": "50"}
+
+
+def compacted_with_table(cx):
+    east, west = linked(cx)
+    produce_all(east.producer(), east.topic(name="orders", configs={"cleanup.policy": "compact"}), [("first", b"{}")])
+    wait_until_equal(east, west, "orders")
+    tables.configure(west.broker, "orders", TABLE)
+    tables.until(west.broker, "orders", state="running", rows=1)
+    return east, west
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def markers_and_aborted_records_are_not_missed(cx):
+    east, west = compacted_with_table(cx)
+    writer = transactions.producer(east)
+    for commits in True, False, True:
+        writer.begin_transaction()
+        writer.produce("orders", b"{}", "key")
+        writer.flush(30)
+        (writer.commit_transaction if commits else writer.abort_transaction)(30)
+    equal(tables.until(west.broker, "orders", state="running", rows=3)["missed_offsets"], 0)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def the_gaps_of_an_ended_compaction_are_missed(cx):
+    east, west = compacted_with_table(cx)
+    west.stop()
+    for _ in range(3):
+        produce_all(east.producer(), "orders", [("key", b"{}")])
+
+    def is_compacted():
+        commands.run(east, "compact", "-d", east.broker.data_dir, bootstrap=False)
+        return len(east.values("orders")) == 2
+
+    eventually(is_compacted, "the source has compacted the topic")
+    commands.run(east, "topic", "set", "orders", "cleanup.policy=delete")
+    west.start()
+    equal(tables.until(west.broker, "orders", rows=2)["missed_offsets"], 2)
+    assert "the table of topic `orders` stops" in west.link("resync", "orders", "--dry-run").error
