@@ -154,6 +154,21 @@ def damaged_records_are_mended_from_the_store(cx):
 
 
 @tiering_case
+def local_retention_spares_a_segment_that_the_store_has_lost(cx):
+    node, store, topic = in_directory(cx, {"local.retention.bytes": "-2"})
+    topic.write(4 * SEGMENT)
+    topic.until(LATEST_TIERED, lambda offset: offset > 3 * SEGMENT)
+    [key] = [key for key in topic.keys() if value(SEGMENT) in store.read(key)]
+    shutil.rmtree((store.path / key).parent)
+    node.stop(), node.start()
+    eventually(lambda: "has lost the segment" in problem(node, "TIER_FAILING"), "the status names the segment", timeout_s=90)
+    topic.alter({"local.retention.bytes": "1"})
+    topic.until(EARLIEST_LOCAL, lambda offset: offset > 0)
+    assert topic.offset(EARLIEST_LOCAL) <= SEGMENT
+    topic.check()
+
+
+@tiering_case
 def a_repair_keeps_the_commit_of_tiered_records(cx):
     """A replica that starts from the store has their transaction open, and would wait for its marker."""
     node, _, topic = in_directory(cx)

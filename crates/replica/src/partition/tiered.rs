@@ -123,12 +123,18 @@ impl Partition {
         Ok(read.map(|(outcome, aborted)| (outcome, if read_committed { aborted } else { Vec::new() })))
     }
 
-    /// Applies local retention to `files`. Returns the position after which files can be removed, if any can.
-    pub(crate) fn delete_local(self: &Arc<Self>, retention: Retention, files: &[Span]) -> Option<Lsn> {
+    /// Applies local retention to `files`, up to `kept_offset`. Returns the position after which files can be removed, if any can.
+    pub(crate) fn delete_local(
+        self: &Arc<Self>,
+        retention: Retention,
+        files: &[Span],
+        kept_offset: Option<Offset>,
+    ) -> Option<Lsn> {
         let role = self.role.lock();
         // The bounds of the log must not change under this decision. The next check tries again.
         let tiered = self.tiered().filter(|_| !role.is_at_disk())?;
         let offset = self.with_local(|local| tiered.log.local_start(retention, local, files, now_ms()));
+        let offset = kept_offset.map_or(offset, |kept_offset| kept_offset.min(offset));
         let is_due =
             offset > self.log.log_start_offset() || files.first().is_some_and(|first| first.end_offset <= offset);
         // On a full disk the next check tries again.

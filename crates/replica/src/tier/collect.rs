@@ -8,8 +8,8 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use chronik_state::ids::LogId;
-use chronik_state::tier::TieredLog;
 use chronik_state::tier::collect::{is_dead_segment, is_dead_topic};
+use chronik_state::tier::{TieredLog, TieredSegment};
 use chronik_tier::ErrorKind;
 use chronik_tier::segment::{TierError, names};
 use futures_util::future::LocalBoxFuture;
@@ -108,11 +108,11 @@ impl Collector<'_> {
         listed: &[String],
     ) -> Result<(), TierError> {
         let listed: BTreeSet<_> = listed.iter().map(|name| format!("{parent}/{name}")).collect();
-        for segment in tiered.segments_from(tiered.start_offset()) {
+        let is_unlisted = |segment: &&TieredSegment| !listed.contains(&names::segment(parent, segment.id));
+        let unlisted = Vec::from_iter(tiered.segments_from(tiered.start_offset()).filter(is_unlisted));
+        self.worker.tier.cache.set_unlisted(log, unlisted.iter().map(|segment| segment.id).collect());
+        for segment in unlisted {
             let directory = names::segment(parent, segment.id);
-            if listed.contains(&directory) {
-                continue;
-            }
             // Some stores list a new object late.
             match self.worker.store.head(&names::index(&directory)).await {
                 Err(error) if error.kind != ErrorKind::NotFound => return Err(error.into()),

@@ -11,6 +11,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_runtime::reactor::Position;
 use chronik_runtime::stores::StoreIndex;
 use chronik_runtime::turn::Turns;
+use chronik_state::ids::Offset;
 use chronik_state::tier::{Action, Change, Span, TierSettings};
 
 use super::status::TierWork;
@@ -57,7 +58,9 @@ pub(super) async fn run(worker: Rc<Worker>) {
                     plan_uploads(&worker, &partition, settings, &files, is_check);
                 }
                 let last_lsn = last_lsns.entry(partition.store).or_insert(None);
-                *last_lsn = partition.delete_local(settings.local, &files).max(*last_lsn);
+                *last_lsn = partition
+                    .delete_local(settings.local, &files, first_doubtful_offset(&worker, &partition))
+                    .max(*last_lsn);
             }
             seen.insert(partition.id, state);
             turns.step().await;
@@ -114,4 +117,12 @@ async fn remove_files(worker: &Worker, store: StoreIndex, lsn: Option<Lsn>) {
     {
         worker.manager.stores.at(store).maintenance.wake();
     }
+}
+
+/// Returns the start of the first local records that the store may have lost.
+fn first_doubtful_offset(worker: &Worker, partition: &Partition) -> Option<Offset> {
+    let doubtful = Some(worker.tier.cache.doubtful_segments(partition.id)).filter(|segments| !segments.is_empty())?;
+    let (tiered, start_offset) = (partition.tiered_log(), partition.log.log_start_offset());
+    let first = tiered.segments_from(start_offset).find(|segment| doubtful.contains(&segment.id))?;
+    Some(first.id.base_offset.max(start_offset))
 }

@@ -1,6 +1,6 @@
 //! The cache of indexes and chunks. Readers request what it lacks, and the tiering thread loads that.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::ops::Range;
 use std::sync::Arc;
@@ -53,6 +53,8 @@ struct State {
     crowded: BTreeSet<LogId>,
     /// The segments whose last load has found an object missing or damaged.
     lost: BTreeSet<(LogId, SegmentId)>,
+    /// Those that the last listing of their partition has lacked.
+    unlisted: BTreeMap<LogId, Vec<SegmentId>>,
 }
 
 /// A chunk of a segment, or a part of its index.
@@ -81,6 +83,7 @@ impl TierCache {
             queue: Vec::new(),
             crowded: BTreeSet::new(),
             lost: BTreeSet::new(),
+            unlisted: BTreeMap::new(),
         };
         TierCache {
             state: Mutex::new(state),
@@ -129,6 +132,18 @@ impl TierCache {
     /// Returns whether the last load from a segment has failed although the store has answered.
     pub(crate) fn is_lost(&self, log: LogId, segment: SegmentId) -> bool {
         self.state.lock().lost.contains(&(log, segment))
+    }
+
+    pub(crate) fn set_unlisted(&self, log: LogId, segments: Vec<SegmentId>) {
+        let unlisted = &mut self.state.lock().unlisted;
+        _ = if segments.is_empty() { unlisted.remove(&log) } else { unlisted.insert(log, segments) };
+    }
+
+    /// Returns the segments of a partition that a load or a listing has not found whole.
+    pub(crate) fn doubtful_segments(&self, log: LogId) -> BTreeSet<SegmentId> {
+        let state = self.state.lock();
+        let lost = state.lost.iter().filter(|(id, _)| *id == log).map(|(_, segment)| segment);
+        lost.chain(state.unlisted.get(&log).into_iter().flatten()).copied().collect()
     }
 
     /// Stores the result of a load; `None` if it has failed.
