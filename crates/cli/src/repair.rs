@@ -52,7 +52,8 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
             if *force && examined.damaged.iter().any(|damage| !damage.discarded.is_empty()) {
                 print::remark(
                     "warning: this node does not fetch those offsets again. If a replica that has them returns, the status reports \
-                     DAMAGED_REPLICAS, and the log of this node names the fix",
+                     DAMAGED_REPLICAS, and the log of this node names the fix. Uploads and new replicas that copy the gap before \
+                     then keep it, unreported",
                 );
             }
             if *accept_data_loss && !examined.wal_losses.is_empty() && examined.has_followers {

@@ -173,3 +173,18 @@ def a_replica_is_damaged_while_another_has_what_it_gave_up(cx):
     keep_only_node_3(cx, topic)
     equal([record.value for record in records(cx, topic)], VALUES)
     eventually(lambda: commands.run(cx, "cluster", "status", code=None).code == 0, "the cluster is healthy", timeout_s=60)
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=240)
+def such_a_replica_follows_again_when_writes_wait_for_it(cx):
+    cluster, topic = cx.cluster, written_topic(cx, [1, 2, 3])
+    break_values(cx, cluster[3], VALUES[1])
+    stop_and_repair(cx, cluster[3], "--force")
+    cluster[3].start()
+    wait_for_problem(cx, "DAMAGED_REPLICAS")
+    eventually(lambda: sorted(cluster.partitions(topic)[0].in_sync) == [1, 2], "node 3 is out of sync", timeout_s=60)
+    cluster[2].stop()
+    eventually(lambda: sorted(cluster.partitions(topic, cluster[1])[0].in_sync) == [1, 3], "node 3 is back", timeout_s=60)
+    produce_all(cx.producer(), topic, [(None, b"later")])
+    wait_for_problem(cx, "DAMAGED_REPLICAS")

@@ -442,6 +442,9 @@ impl LogCopy {
         for damaged in self.source.shared().damages.all().into_iter().filter(|damaged| damaged.log == id) {
             target.note_damaged(id, damaged.base);
         }
+        for (_, offsets) in self.source.shared().damages.given_up().into_iter().filter(|(log, _)| *log == id) {
+            target.set_given_up(id, offsets, true);
+        }
         // Without the list, the damage is found again.
         let _ = target.save_damaged_segments();
         log.rebuild_transactions_if_small(now_ms);

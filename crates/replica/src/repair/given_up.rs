@@ -11,9 +11,10 @@ use chronik_log::batch::batches;
 use chronik_log::{PartitionLog, ReadRequest};
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{BrokerId, LogId, Offset};
+use chronik_state::partition::damage::is_needed_despite_loss;
 
 use super::peer::Answer;
-use super::{RepairHandles, source};
+use super::{RepairHandles, others, source};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -26,9 +27,9 @@ pub(super) struct Holder {
 /// An in-sync replica cannot be asked now.
 pub(super) struct NoAnswer;
 
-/// Asks the in-sync replicas after each change of their partition.
+/// Asks the other replicas after each change of their partition.
 pub(super) struct Watch {
-    /// `None` without such offsets. Only a stopped node gets any.
+    /// `None` without such offsets.
     pub(super) next_at: Option<Instant>,
     asked_in_epoch: BTreeMap<LogId, i32>,
 }
@@ -39,11 +40,13 @@ impl Watch {
     }
 
     pub(super) async fn step(&mut self, handles: &RepairHandles) {
-        if self.next_at.is_none_or(|next_at| Instant::now() < next_at) {
+        if self.next_at.is_some_and(|next_at| Instant::now() < next_at) {
             return;
         }
         let (storage, image) = (&handles.storage, handles.metadata.image());
-        for (id, offsets) in storage.given_up_offsets() {
+        let all = storage.given_up_offsets();
+        self.asked_in_epoch.retain(|asked, _| all.iter().any(|(id, _)| id == asked));
+        for (id, offsets) in all {
             let Some(log) = storage.log(id).filter(|log| log.log_start_offset() < offsets.end) else {
                 storage.set_given_up(id, offsets, false);
                 continue;
@@ -66,33 +69,35 @@ impl Watch {
     }
 }
 
+/// Returns none also while the partition needs this replica as it is.
 pub(super) async fn find_holder(handles: &RepairHandles, log: &PartitionLog) -> Result<Option<Holder>, NoAnswer> {
-    let (image, mut found) = (handles.metadata.image(), Ok(None));
-    let Some(partition) = image.partition(log.id().topic, log.id().partition) else { return found };
+    let (image, own, mut found) = (handles.metadata.image(), handles.config.node_id, Ok(None));
+    let partition = image.partition(log.id().topic, log.id().partition);
+    let Some(partition) = partition.filter(|partition| !is_needed_despite_loss(partition, own)) else { return found };
     for (_, offsets) in handles.storage.given_up_offsets().into_iter().filter(|(id, _)| *id == log.id()) {
         let offsets = offsets.start.max(log.log_start_offset())..offsets.end;
-        for node_id in partition.in_sync.iter().copied().filter(|id| *id != handles.config.node_id) {
+        for node_id in others(partition, own) {
             match source::ask_replica(handles, node_id, log, offsets.start).await {
                 Some((Answer::Records(records), _)) => {
-                    if let Some(offset) =
-                        first_record(&records.bytes, &offsets).filter(|offset| is_empty_at(log, *offset))
-                    {
+                    if let Some(offset) = first_lacking(log, &records.bytes, &offsets) {
                         return Ok(Some(Holder { node_id, offset }));
                     }
                 }
-                Some((Answer::None | Answer::Behind, _)) => {}
-                Some((Answer::Later, _)) | None => found = Err(NoAnswer),
+                Some((Answer::Later, _)) | None if partition.in_sync.contains(&node_id) => found = Err(NoAnswer),
+                _ => {}
             }
         }
     }
     found
 }
 
-/// Returns the first of `offsets` that lies in a batch with records of a producer.
-fn first_record(bytes: &[u8], offsets: &Range<Offset>) -> Option<Offset> {
-    let filled = batches(bytes).flatten().filter(|batch| batch.record_count() > 0 && !batch.is_control());
-    let mut later = filled.filter(|batch| batch.last_offset() >= offsets.start);
-    later.next().map(|batch| batch.base_offset().max(offsets.start)).filter(|offset| offsets.contains(offset))
+/// Returns the first of `offsets` at which `bytes` have a record that the log lacks. That of a diverged replica has another epoch.
+fn first_lacking(log: &PartitionLog, bytes: &[u8], offsets: &Range<Offset>) -> Option<Offset> {
+    let mut filled = batches(bytes).flatten().filter(|batch| batch.record_count() > 0 && !batch.is_control());
+    let batch = filled.find(|batch| batch.last_offset() >= offsets.start)?;
+    let offset = batch.base_offset().max(offsets.start);
+    let is_same = offsets.contains(&offset) && log.epoch_at(offset).is_none_or(|epoch| epoch == batch.leader_epoch());
+    (is_same && is_empty_at(log, offset)).then_some(offset)
 }
 
 /// The log may have been truncated, and filled again.

@@ -63,6 +63,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 const AGAIN: Duration = Duration::from_secs(1);
 /// Until replicas are asked again that do not have the records: they may have been mended.
 const LOST_AGAIN: Duration = Duration::from_secs(60);
+/// Until a replica with given-up records looks again whether writes wait for it.
+const GIVEN_UP_AGAIN: Duration = Duration::from_secs(5);
 /// The bytes that are verified between two looks at the stop signal.
 const STEP_BYTES: u64 = 1 << 20;
 /// How long one segment is worked on before the others, and the replicas' places, are looked at.
@@ -167,6 +169,8 @@ struct Attempt {
     /// The last warning for each source. A retry that fails for the same reason logs nothing.
     warnings: BTreeMap<String, String>,
     loss: lost::Loss,
+    /// The node that the log has named for given-up records.
+    holder: Option<BrokerId>,
 }
 
 #[derive(Default)]
@@ -191,7 +195,7 @@ impl Repair {
         for segment in &damaged {
             self.attempts.entry((segment.log, segment.base)).or_insert_with(|| {
                 let place = Place::start_of(segment.base);
-                Attempt { found: now, next: now, place, is_logged: false, sources: BTreeSet::new(), warnings: BTreeMap::new(), loss: lost::Loss::default() }
+                Attempt { found: now, next: now, place, is_logged: false, sources: BTreeSet::new(), warnings: BTreeMap::new(), loss: lost::Loss::default(), holder: None }
             });
             self.waiting.insert(segment.log);
         }
@@ -211,7 +215,8 @@ impl Repair {
             let outcome = mend(handles, segment, attempt).await;
             let pause = match outcome {
                 Outcome::Continues => Duration::ZERO,
-                Outcome::Lost | Outcome::GivenUp => LOST_AGAIN,
+                Outcome::Lost => LOST_AGAIN,
+                Outcome::GivenUp => GIVEN_UP_AGAIN,
                 Outcome::Mended | Outcome::Diverged | Outcome::Unreplicated | Outcome::Later => AGAIN,
             };
             attempt.next = Instant::now() + pause;
@@ -274,9 +279,12 @@ async fn mend(handles: &RepairHandles, segment: DamagedSegment, attempt: &mut At
                 match given_up::find_holder(handles, &log).await {
                     Ok(None) => {}
                     Ok(Some(given_up::Holder { node_id, offset })) => {
-                        error!(partition, offset, "this replica has given up records that node {node_id} has, so it counts as damaged. \
-                            Fix: move the partition off this node and back, with `chronik-server cluster move`. If this node leads \
-                            read-only followers, make node {node_id} the leader, and start this one on an empty data directory");
+                        if attempt.holder.replace(node_id) != Some(node_id) {
+                            error!(partition, offset, "this replica has given up records that node {node_id} has, so it counts as \
+                                damaged. Fix: with `chronik-server cluster move`, keep only the other replicas, and then add this node \
+                                again. If this node leads read-only followers, make node {node_id} the leader, and start this one on \
+                                an empty data directory");
+                        }
                         return Outcome::GivenUp;
                     }
                     Err(given_up::NoAnswer) => return Outcome::Later,

@@ -51,9 +51,14 @@ pub fn shared_end_offset(epochs: &LeaderEpochs, end_offset: Offset, leader: Epoc
 
 /// Returns whether a replica may give up its `damaged` offsets. `lost` are those that it has asked all other replicas for, in vain.
 ///
-/// It counts as whole afterwards. So it can lead without records that the others have, and a move can delete their copies.
+/// It never fetches them again, so its consumers would skip records that the others have.
 pub fn may_give_up(damaged: &[Range<Offset>], lost: &[Range<Offset>]) -> bool {
     damaged.iter().all(|damaged| lost.iter().any(|lost| lost.start <= damaged.start && damaged.end <= lost.end))
+}
+
+/// Returns whether a replica that lacks only given-up records follows again, because writes wait for it. Nothing mends it meanwhile.
+pub fn is_needed_despite_loss(partition: &Partition, broker: BrokerId) -> bool {
+    !partition.in_sync.contains(&broker) && partition.in_sync.len() < partition.required_in_sync()
 }
 
 /// How a damaged segment takes the batches of another replica.
