@@ -122,6 +122,11 @@ def aborted_records_are_skipped(cx):
     equal(len(transactions.read(cx, topic.name, isolation="read_uncommitted")), 600)
 
 
+def object_with(store, offset):
+    [key] = [key for key in store.keys("tiered/") if key.endswith(".part") and value(offset) in store.read(key)]
+    return key
+
+
 @tiering_case
 def damaged_records_are_mended_from_the_store(cx):
     """The earlier local records stay, because the store may have lost them."""
@@ -129,9 +134,7 @@ def damaged_records_are_mended_from_the_store(cx):
     topic.write(3 * SEGMENT)
     topic.until(LATEST_TIERED, lambda offset: offset > SEGMENT)
     node.stop()
-    for key in topic.keys():
-        if value(0) in store.read(key):
-            store.delete(key)
+    store.delete(object_with(store, 0))
     segment = sorted((node.data_dir / "topics" / topic.id / "0").glob("*.log"))[1]
     intact = segment.read_bytes()
     segment.write_bytes(intact.replace(value(SEGMENT), bytes(len(value(SEGMENT)))))
@@ -158,8 +161,7 @@ def local_retention_spares_a_segment_that_the_store_has_lost(cx):
     node, store, topic = in_directory(cx, {"local.retention.bytes": "-2"})
     topic.write(4 * SEGMENT)
     topic.until(LATEST_TIERED, lambda offset: offset > 3 * SEGMENT)
-    [key] = [key for key in topic.keys() if value(SEGMENT) in store.read(key)]
-    shutil.rmtree((store.path / key).parent)
+    shutil.rmtree((store.path / object_with(store, SEGMENT)).parent)
     node.stop(), node.start()
     eventually(lambda: "has lost the segment" in problem(node, "TIER_FAILING"), "the status names the segment", timeout_s=90)
     topic.alter({"local.retention.bytes": "1"})
