@@ -9,7 +9,8 @@ import subprocess
 import time
 from pathlib import Path
 
-from harness import commands, http, share, wire
+from confluent_kafka import TopicPartition
+from harness import commands, http, share, transactions, wire
 from harness.backups import Backups, assert_closed, commit, committed, destroy, fill, records, run_as
 from harness.broker import free_port
 from harness.browser import Browser
@@ -345,6 +346,31 @@ def an_offline_partition_makes_points_inexact_and_stops_no_other(cx):
     assert "add --newest" in refusal, refusal
     journal.backups("restore", "--prefix", "exact.", "--until", re.search(r"before them with --until (\S+)", refusal)[1])
     equal(topic_values(cx, f"exact.{topic}"), ["exact"])
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def a_later_point_moves_no_group_whose_output_may_be_missing(cx):
+    journal = Journal(cx, Directory(cx)).start()
+    source, output = cx.topic(name="source"), cx.topic(name="output")
+    commands.run(cx, "topic", "create", "single", "--partitions", "1", "--replication-factor", "1")
+    produce_lines(cx, source, "one", "two")
+    writer, group = transactions.producer(cx), cx.consumer(group_id="job").consumer_group_metadata()
+
+    def process(offset):
+        transactions.begin(writer, output, b"done")
+        writer.send_offsets_to_transaction([TopicPartition(source, 0, offset + 1)], group, 60)
+        writer.commit_transaction(60)
+
+    process(0)
+    journal.wait()
+    cx.cluster.leader("single").stop()
+    process(1)
+    produce_lines(cx, source, "three")
+    eventually(lambda: journal.backups.run("restore", source, "--prefix", "copy.", "--dry-run", code=None).code == 0, "the journal goes on", timeout_s=60)
+    journal.backups("restore", source, "--prefix", "copy.")
+    equal(topic_values(cx, "copy.source"), ["one", "two", "three"])
+    equal([found.offset for found in cx.consumer(group_id="copy.job").committed([TopicPartition("copy.source", 0)], 30)], [1])
 
 
 @breadth

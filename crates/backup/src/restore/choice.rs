@@ -148,7 +148,7 @@ pub(super) async fn make(
         let mut precedes_deletion = wanted == Wanted::BeforeDeletion;
         if let Some(newest_number) =
             head.newest_number.filter(|newest| *newest > number && !options.transfer.topics.is_empty())
-            && let Some(newest) = unless_broken(load(newest_number).await)?
+            && let Some(mut newest) = unless_broken(load(newest_number).await)?
         {
             let Later { has_more, has_changes, has_markers, is_complete, is_last } = later::compare(
                 &options.transfer.topics,
@@ -160,6 +160,14 @@ pub(super) async fn make(
             let is_whole = is_complete && !has_markers && may_pass_exact;
             has_later_records = has_more && !is_whole;
             precedes_deletion |= is_last;
+            let later = (&mut newest.manifest, &newest.tail);
+            if has_changes
+                && is_whole
+                && !is_deleted
+                && later::keep_exact_offsets(&options.transfer.topics, &point.manifest, later)
+            {
+                observer.remark("note: consumer groups get their offsets of the last exact point, because other topics have had transactions since");
+            }
             if is_deleted || (has_changes && is_whole) {
                 (point, number) = (newest, newest_number);
             }

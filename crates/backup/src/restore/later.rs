@@ -58,6 +58,21 @@ pub(super) fn compare(
     later
 }
 
+/// Gives the consumer groups of the `newest` point their offsets of the `exact` one, if any topic has had a transaction since. That may
+/// have committed those offsets, and its output may be missing. Returns whether an offset in a wanted topic goes back.
+pub(super) fn keep_exact_offsets(wanted: &[String], exact: &Manifest, (newest, tail): (&mut Manifest, &Tail)) -> bool {
+    if !compare(&[], exact, (newest, tail), 0).has_markers {
+        return false;
+    }
+    let patterns = Patterns::new(wanted);
+    let is_wanted = |name: &str| patterns.covers(name);
+    let has_moved = state(exact, &is_wanted).0 != state(newest, &is_wanted).0;
+    let groups = &mut newest.contents.groups;
+    groups.retain(|group| group.is_share_group);
+    groups.extend(exact.contents.groups.iter().filter(|group| !group.is_share_group).cloned());
+    has_moved
+}
+
 /// Returns the offsets of groups in the wanted topics, and these topics without the places of their records.
 pub(super) fn state<'a>(
     point: &'a Manifest,
