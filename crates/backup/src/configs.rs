@@ -253,7 +253,7 @@ fn change_to(settings: &Settings) -> Change<'_> {
     (settings.name.as_str(), settings.configs.iter().map(|(key, value)| (key.as_str(), Some(value.as_str()))).collect())
 }
 
-async fn missing_settings(
+pub(super) async fn missing_settings(
     cluster: &Cluster,
     saved: &[Settings],
     remark: &dyn Fn(&str),

@@ -10,6 +10,7 @@
 //! - `lease`, `requests`
 //! - `access`, `catalogue`, `chain`, `configs`, `point`, `protection`, `server_state`
 //! - `dispute`, `hidden`, `schemas`, `successor`
+//! - `left_behind`
 //! - `create`, `delete`, `restore`, `verify`
 //! - `follow`, `takeover`
 
@@ -25,6 +26,7 @@ mod error;
 pub mod follow;
 mod hidden;
 mod lease;
+mod left_behind;
 mod options;
 mod point;
 mod progress;

@@ -1,30 +1,24 @@
 //! Hands a journal to another cluster by a seal, on an operator's command or at the start of an empty cluster.
 
-use std::collections::BTreeSet;
-
 use chronik_client::backup::JournalStatus;
-use chronik_client::{Cluster, Metadata, Topics};
-use chronik_operations::acls::{known_acl, read_stored};
+use chronik_client::{Cluster, Topics};
 use chronik_operations::backup_query::journal_status;
-use chronik_operations::configs::TOPIC;
 use chronik_state::backup::dispute::may_take_over;
 use chronik_state::backup::journal::Start;
 use chronik_state::backup::liveness::takeover_watch_ms;
 use chronik_tier::ErrorKind;
 use chronik_tier::backup::journal::StoredEntry;
-use chronik_tier::backup::{Contents, Repository, Topic};
+use chronik_tier::backup::{Contents, Repository};
 use chronik_units::text::{harmless, listed};
 use chronik_units::time::{now_ms, rfc3339};
 
-use crate::access::missing_users;
 use crate::catalogue::Catalogue;
 use crate::chain::Chain;
 use crate::error::Error;
-use crate::point::{id_of, parse_id};
 use crate::progress::Observer;
 use crate::schemas::is_registry;
 use crate::successor;
-use crate::{configs, dispute};
+use crate::{dispute, left_behind};
 
 /// An automatic restore warns of a journal whose last entry is older.
 const RECENT_MS: i64 = 3_600_000;
@@ -90,15 +84,23 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
     };
     // A takeover also ends a damaged journal.
     let saved = if matches!(saved, Err(Error::BrokenJournal { .. })) { Contents::default() } else { saved? };
-    let (parts, mut saved) = (missing_parts(cluster, &metadata, &saved).await, saved.topics);
+    let (parts, mut saved) = (left_behind::parts(cluster, &metadata, &saved).await, saved.topics);
     saved.retain(|topic| !is_registry(topic));
     let namesakes = Vec::from_iter(saved.extract_if(.., |topic| metadata.topics.contains_key(&topic.name)));
-    let others = not_restored(cluster, &metadata, &namesakes).await;
+    let others = left_behind::not_restored(cluster, &metadata, &namesakes).await;
     if !others.is_empty() {
         let topics = listed("topic", &others);
         observer.remark(&harmless(&format!(
             "warning: {found}, and nothing shows that this cluster has restored its {topics}, although it has that name. If it \
              has not, restore the records with --prefix before their points expire"
+        )));
+    }
+    let shorter = left_behind::shorter(cluster, namesakes.iter().filter(|topic| !others.contains(&&*topic.name))).await;
+    if !shorter.is_empty() {
+        let (topics, until) = (listed("topic", &shorter), rfc3339(head.newest_ms));
+        observer.remark(&harmless(&format!(
+            "warning: {found}, which has later records of {topics} than this cluster. Unless you have gone back on purpose, \
+             restore them with --prefix and `--until {until} --newest` before their points expire"
         )));
     }
     let missing = Vec::from_iter(saved.iter().map(|topic| topic.name.as_str()));
@@ -131,32 +133,6 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
         Some(status) if status.writer_id == Some(writer_id) => Ok(()),
         _ => refuse("which still writes it", WRITER_LIVES),
     }
-}
-
-/// Returns the parts of `--include` of which the cluster lacks something, as far as the user may see them.
-async fn missing_parts(cluster: &Cluster, metadata: &Metadata, saved: &Contents) -> Vec<&'static str> {
-    let lacks_users =
-        !saved.users.is_empty() && missing_users(cluster, &saved.users).await.is_ok_and(|users| !users.is_empty());
-    let lacks_acls = !saved.acls.is_empty()
-        && read_stored(cluster).await.is_ok_and(|(live, _)| {
-            let live = BTreeSet::from_iter(live.iter().filter_map(known_acl));
-            saved.acls.iter().filter_map(known_acl).any(|acl| !live.contains(&acl))
-        });
-    let lacks_schemas =
-        saved.topics.iter().any(|topic| is_registry(topic) && !metadata.topics.contains_key(&topic.name));
-    let parts = [("users", lacks_users), ("acls", lacks_acls), ("schemas", lacks_schemas)];
-    parts.into_iter().filter_map(|(part, is_missing)| is_missing.then_some(part)).collect()
-}
-
-/// Returns the names of the `saved` topics whose namesakes in the cluster are neither they nor restored from them.
-async fn not_restored<'a>(cluster: &Cluster, metadata: &Metadata, saved: &'a [Topic]) -> Vec<&'a str> {
-    let others =
-        Vec::from_iter(saved.iter().filter(|topic| id_of(&metadata.topics[&topic.name]) != parse_id(&topic.id)));
-    let names = Vec::from_iter(others.iter().map(|topic| topic.name.as_str()));
-    let described = configs::describe(cluster, TOPIC, &names).await.unwrap_or_default();
-    let origin = |at: usize| Some(described.get(at)?.lineage.as_ref()?.topic_id.to_string());
-    let unrelated = others.iter().enumerate().filter(|(at, topic)| origin(*at).as_ref() != Some(&topic.id));
-    unrelated.map(|(_, topic)| topic.name.as_str()).collect()
 }
 
 /// Returns the status of the cluster's continuous backup, if that uses this store.

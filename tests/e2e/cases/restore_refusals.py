@@ -171,16 +171,21 @@ def the_successor_of_a_cluster_brings_back_no_revoked_acl(cx):
 
 
 @case(fresh=True, only_chronik=True, timeout_s=240)
-def a_takeover_names_the_acls_that_were_not_restored(cx):
+def a_takeover_names_what_was_not_restored(cx):
     journal = Journal(cx, Directory(cx))
     cx.broker.tables["acl"] = CLOSED
     journal.start()
     commands.run(cx, "acl", "add", "--user", "reader", "--operation", "Read", "--topic", "pay")
+    commands.run(cx, "quota", "set", "--user", "reader", "consumer_byte_rate=100000")
+    commands.run(cx, "setting", "set", "--broker", cx.broker.node_id, "message.max.bytes=5000000")
     produce_lines(cx, cx.topic(name="pay"), "paid")
+    earlier = journal.wait()
+    produce_lines(cx, "pay", "later")
     journal.wait()
     destroy(cx, journal.nodes)
-    journal.start().backups.run("restore", "pay")
+    journal.start().backups.run("restore", "pay", "--until", earlier)
     warning = journal.backups.run("take-over", "--yes", "-b", cx.bootstrap).error
-    advice = re.search("lacks some of its acls.*`(--until .*)` and `(.*)`", warning).groups()
+    assert "later records of topic `pay`" in warning, warning
+    advice = re.search("lacks some of its acls,quotas,settings.*`(--until .*)` and `(.*)`", warning).groups()
     journal.backups.run("restore", "pay", "--prefix", "spare.", *" ".join(advice).split())
     assert any(acl["name"] == "pay" for acl in commands.document(cx, "acl", "list"))

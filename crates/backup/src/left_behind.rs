@@ -1,0 +1,71 @@
+//! Compares a cluster with the last point of the journal that it takes over, as far as the user may see it.
+
+use std::collections::BTreeSet;
+
+use chronik_client::{Cluster, Metadata, OffsetQuery};
+use chronik_operations::acls::{known_acl, read_stored};
+use chronik_operations::configs::TOPIC;
+use chronik_operations::quotas::read_quotas;
+use chronik_tier::backup::{Contents, Topic};
+
+use crate::point::{id_of, parse_id};
+use crate::schemas::is_registry;
+use crate::{access, configs};
+
+/// Returns the parts of `--include` of which the cluster lacks something.
+pub(super) async fn parts(cluster: &Cluster, metadata: &Metadata, saved: &Contents) -> Vec<&'static str> {
+    let lacks_users = !saved.users.is_empty()
+        && access::missing_users(cluster, &saved.users).await.is_ok_and(|users| !users.is_empty());
+    let lacks_acls = !saved.acls.is_empty()
+        && read_stored(cluster).await.is_ok_and(|(live, _)| {
+            let live = BTreeSet::from_iter(live.iter().filter_map(known_acl));
+            saved.acls.iter().filter_map(known_acl).any(|acl| !live.contains(&acl))
+        });
+    let lacks_quotas = !saved.quotas.is_empty()
+        && read_quotas(cluster).await.is_ok_and(|live| {
+            let live = BTreeSet::from_iter(live.into_iter().map(|quota| quota.entity));
+            saved.quotas.iter().any(|quota| !live.contains(&quota.entity))
+        });
+    let lacks_settings = !saved.settings.is_empty()
+        && configs::missing_settings(cluster, &saved.settings, &|_| ()).await.is_ok_and(|missing| !missing.is_empty());
+    let lacks_schemas = match saved.topics.iter().find(|topic| is_registry(topic)) {
+        Some(registry) if metadata.topics.contains_key(&registry.name) => {
+            !not_restored(cluster, metadata, std::slice::from_ref(registry)).await.is_empty()
+        }
+        registry => registry.is_some(),
+    };
+    let parts = [
+        ("users", lacks_users),
+        ("acls", lacks_acls),
+        ("quotas", lacks_quotas),
+        ("settings", lacks_settings),
+        ("schemas", lacks_schemas),
+    ];
+    parts.into_iter().filter_map(|(part, is_missing)| is_missing.then_some(part)).collect()
+}
+
+/// Returns the names of the `saved` topics whose namesakes in the cluster are neither they nor restored from them.
+pub(super) async fn not_restored<'a>(cluster: &Cluster, metadata: &Metadata, saved: &'a [Topic]) -> Vec<&'a str> {
+    let others =
+        Vec::from_iter(saved.iter().filter(|topic| id_of(&metadata.topics[&topic.name]) != parse_id(&topic.id)));
+    let names = Vec::from_iter(others.iter().map(|topic| topic.name.as_str()));
+    let described = configs::describe(cluster, TOPIC, &names).await.unwrap_or_default();
+    let origin = |at: usize| Some(described.get(at)?.lineage.as_ref()?.topic_id.to_string());
+    let unrelated = others.iter().enumerate().filter(|(at, topic)| origin(*at).as_ref() != Some(&topic.id));
+    unrelated.map(|(_, topic)| topic.name.as_str()).collect()
+}
+
+/// Returns the names of the `saved` topics with a partition that ends earlier in the cluster. New records can hide that.
+pub(super) async fn shorter<'a>(cluster: &Cluster, saved: impl Iterator<Item = &'a Topic>) -> Vec<&'a str> {
+    let partitions = |topic: &'a Topic| {
+        (0..).zip(&topic.partitions).map(move |(index, saved)| (&*topic.name, index, saved.end_offset))
+    };
+    let ends = Vec::from_iter(saved.flat_map(partitions));
+    let wanted = ends.iter().map(|(name, index, _)| (((*name).to_owned(), *index), OffsetQuery::LATEST));
+    let live = cluster.offsets(wanted.collect()).await;
+    cluster.restart_deadline();
+    let live_end = |name: &str, index| live.get(&(name.to_owned(), index))?.as_ref().ok()?.offset;
+    let shorter =
+        ends.iter().filter(|(name, index, end_offset)| live_end(name, *index).is_some_and(|live| live < *end_offset));
+    BTreeSet::from_iter(shorter.map(|(name, ..)| *name)).into_iter().collect()
+}
