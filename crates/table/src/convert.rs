@@ -40,6 +40,8 @@ pub(crate) struct Converter {
     pub(crate) is_mirror: bool,
     /// The source of the copied records was compacted once.
     pub(crate) was_compacted: bool,
+    /// See [`Table::was_off`](chronik_state::table::Table::was_off).
+    pub(crate) was_off: bool,
     /// By partition.
     pub(crate) histories: Vec<LogHistory>,
     /// `Partition` only if the topic and the rows of the table have one partition.
@@ -200,6 +202,7 @@ impl Converter {
             self.progress.pass_hole();
         }
         if count > 0 && (gaps_are_removals || gaps_were_removals) {
+            let is_copy = is_copy && !self.was_off;
             let gap = Gap::Compacted { count, delete_retention_ms: self.delete_retention_ms, is_copy };
             self.progress.pass_gap(partition, gap, self.reading)?;
             self.progress.pass_compacted(partition, next_offset);

@@ -224,6 +224,7 @@ impl OpenTable<'_> {
             is_compacted: settings.compact,
             is_mirror: topic.mirror_link().is_some(),
             was_compacted: image.links().mirror(topic.id).is_some_and(|mirror| mirror.was_compacted),
+            was_off: self.record.was_off,
             histories: image.log_histories(topic, set_backs),
             key_scope: if has_partitions { scope_of_partitions(topic) } else { KeyScope::Partition },
             ends: ends.written.clone().unwrap_or_else(stable_ends),

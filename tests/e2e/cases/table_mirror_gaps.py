@@ -6,16 +6,22 @@ from harness.links import linked, wait_until_equal
 from harness.records import produce_all
 from harness.registry import case
 
-TABLE = {"chronik.table": "append", "chronik.table.interval.ms": "50"}
 
-
-def compacted_with_table(cx):
+def compacted_with_table(cx, mode="append"):
     east, west = linked(cx)
     produce_all(east.producer(), east.topic(name="orders", configs={"cleanup.policy": "compact"}), [("first", b"{}")])
     wait_until_equal(east, west, "orders")
-    tables.configure(west.broker, "orders", TABLE)
+    tables.configure(west.broker, "orders", {"chronik.table": mode, "chronik.table.interval.ms": "50"})
     tables.until(west.broker, "orders", state="running", rows=1)
     return east, west
+
+
+def until_compacted(site, count):
+    def is_compacted():
+        commands.run(site, "compact", "-d", site.broker.data_dir, bootstrap=False)
+        return len(site.values("orders")) == count
+
+    eventually(is_compacted, "the topic is compacted")
 
 
 @case(fresh=True, only_chronik=True, timeout_s=300)
@@ -36,13 +42,21 @@ def the_gaps_of_an_ended_compaction_are_missed(cx):
     west.stop()
     for _ in range(3):
         produce_all(east.producer(), "orders", [("key", b"{}")])
-
-    def is_compacted():
-        commands.run(east, "compact", "-d", east.broker.data_dir, bootstrap=False)
-        return len(east.values("orders")) == 2
-
-    eventually(is_compacted, "the source has compacted the topic")
+    until_compacted(east, 2)
     commands.run(east, "topic", "set", "orders", "cleanup.policy=delete")
     west.start()
     equal(tables.until(west.broker, "orders", rows=2)["missed_offsets"], 2)
     assert "the table of topic `orders` stops" in west.link("resync", "orders", "--dry-run").error
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def an_upsert_table_that_was_off_stops_at_a_gap(cx):
+    """A lower `delete.retention.ms` may have taken a tombstone meanwhile."""
+    east, west = compacted_with_table(cx, "upsert")
+    tables.configure(west.broker, "orders", {"chronik.table": "none"})
+    for _ in range(2):
+        produce_all(east.producer(), "orders", [("key", b"{}")])
+    wait_until_equal(east, west, "orders")
+    until_compacted(west, 2)
+    tables.configure(west.broker, "orders", {"chronik.table": "upsert"})
+    assert "no longer has all records" in tables.until(west.broker, "orders", state="stopped")["reason"]

@@ -28,6 +28,8 @@ pub(super) struct Table {
     /// From level 13 on.
     #[prost(int64, tag = "7")]
     acknowledged_sequence: i64,
+    #[prost(bool, tag = "8")]
+    was_off: bool,
 }
 
 /// The encoding of a table's newest commit, which its writer also sends to the metadata leader.
@@ -92,6 +94,7 @@ impl From<&TableRecord> for Table {
             trouble: table.trouble.clone(),
             acknowledged_offsets: table.acknowledged_offsets,
             acknowledged_sequence: table.acknowledged_sequence,
+            was_off: table.was_off,
             head: Some(table.head.clone().into()),
         }
     }
@@ -101,13 +104,21 @@ impl TryFrom<Table> for TableRecord {
     type Error = CodecError;
 
     fn try_from(table: Table) -> Result<Self, CodecError> {
-        let Table { name, id, phase, trouble, acknowledged_offsets, acknowledged_sequence, head } = table;
+        let Table { name, id, phase, trouble, acknowledged_offsets, acknowledged_sequence, was_off, head } = table;
         let phase = *PHASES.get(phase as usize).ok_or(CodecError::UnknownKind)?;
         let head = head.map(Head::try_from).transpose()?;
         Ok(TableRecord {
             name,
             table: head.map(|head| {
-                Arc::new(state::Table { id, phase, trouble, acknowledged_offsets, acknowledged_sequence, head })
+                Arc::new(state::Table {
+                    id,
+                    phase,
+                    trouble,
+                    acknowledged_offsets,
+                    acknowledged_sequence,
+                    was_off,
+                    head,
+                })
             }),
         })
     }
@@ -257,6 +268,7 @@ mod tests {
             trouble: Some("t".into()),
             acknowledged_offsets: 13,
             acknowledged_sequence: 18,
+            was_off: true,
             head: head.clone(),
         };
         for table in PHASES.map(table).map(Arc::new).map(Some).into_iter().chain([None]) {

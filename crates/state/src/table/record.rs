@@ -42,6 +42,8 @@ pub struct Table {
     pub acknowledged_offsets: u64,
     /// An operator has acknowledged the wrong rows of the snapshots up to this one. 0 below level 13.
     pub acknowledged_sequence: i64,
+    /// It is an upsert table that has been switched off since it last had all records. Compaction has not waited for it meanwhile.
+    pub was_off: bool,
     pub head: Head,
 }
 
@@ -284,6 +286,7 @@ impl Image {
                 if head.totals.missed_offsets < table.head.totals.missed_offsets || !is_same {
                     table.acknowledged_offsets = 0;
                 }
+                table.was_off &= head.complete_ms <= table.head.complete_ms;
                 table.head = head;
             }
             (Phase::Running | Phase::Resuming, Report::Run { is_complete }) => {

@@ -81,8 +81,19 @@ impl Controller {
     /// Stops the tables that `records` switch off, if they could not simply go on later.
     pub fn add_stops_of_tables(&self, records: &mut Vec<Record>) {
         let mut stops = self.image().stops_of_rebuilds(records);
-        stops.extend(records.iter().filter_map(|record| self.stop_of_first_copy(switched_off_by(record)?)));
+        let switched_off = records.iter().filter_map(switched_off_by);
+        stops.extend(switched_off.filter_map(|name| self.stop_of_first_copy(name).or_else(|| self.mark_as_off(name))));
         records.extend(stops);
+    }
+
+    /// Among the records of a link or a restore, nothing else tells the gaps of this cluster's compaction from copied ones.
+    fn mark_as_off(&self, name: &str) -> Option<Record> {
+        let tables = self.image().tables();
+        let table = tables.table(name).filter(|table| table.head.mode.is_upsert() && table.head.complete_ms > 0)?;
+        (tables.is_enabled(name) && table.phase != Phase::Deleting && !table.was_off).then(|| {
+            let table = Table { was_off: true, ..Table::clone(table) };
+            Record::Table(TableRecord { name: name.into(), table: Some(table.into()) })
+        })
     }
 
     /// A first copy takes each gap for one from before its beginning, which holds only while compaction waits for it.
