@@ -188,3 +188,20 @@ def such_a_replica_follows_again_when_writes_wait_for_it(cx):
     eventually(lambda: sorted(cluster.partitions(topic, cluster[1])[0].in_sync) == [1, 3], "node 3 is back", timeout_s=60)
     produce_all(cx.producer(), topic, [(None, b"later")])
     wait_for_problem(cx, "DAMAGED_REPLICAS")
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=240)
+def a_replica_that_ends_earlier_proves_no_loss(cx):
+    """It may have had the records on a disk that is away."""
+    cluster, topic = cx.cluster, placed_topic(cx, [[3, 1]], configs={"min.insync.replicas": "1"})
+    cluster[1].stop()
+    for value in VALUES:
+        produce_all(cx.producer(), topic, [(None, value)])
+    break_values(cx, cluster[3], VALUES[1])
+    cluster.come_back([cluster[1], cluster[3]])
+    eventually(lambda: "node 1 ends before them" in cluster[3].log_tail(1000), "node 3 has asked for the records", timeout_s=100)
+    stop_and_repair(cx, cluster[3], code=commands.REFUSED)
+    stop_and_repair(cx, cluster[3], "--force")
+    cluster[3].start()
+    cluster.wait_in_sync(topic)

@@ -24,7 +24,7 @@ pub(super) struct Holder {
     pub(super) offset: Offset,
 }
 
-/// An in-sync replica cannot be asked now.
+/// An in-sync replica, or the one that is known to have the records, cannot be asked now.
 pub(super) struct NoAnswer;
 
 /// Asks the other replicas after each change of their partition.
@@ -57,7 +57,9 @@ impl Watch {
             if self.asked_in_epoch.get(&id) == Some(&epoch) {
                 continue;
             }
-            let (Ok(holder), Ok(bases)) = (find_holder(handles, &log).await, log.segments(now_ms())) else { continue };
+            let (Ok(holder), Ok(bases)) = (find_holder(handles, &log, None).await, log.segments(now_ms())) else {
+                continue;
+            };
             self.asked_in_epoch.insert(id, epoch);
             if let Some(base) = holder.and_then(|holder| bases.into_iter().rfind(|base| *base <= holder.offset)) {
                 storage.note_damaged(id, base);
@@ -70,7 +72,11 @@ impl Watch {
 }
 
 /// Returns none also while the partition needs this replica as it is.
-pub(super) async fn find_holder(handles: &RepairHandles, log: &PartitionLog) -> Result<Option<Holder>, NoAnswer> {
+pub(super) async fn find_holder(
+    handles: &RepairHandles,
+    log: &PartitionLog,
+    known: Option<BrokerId>,
+) -> Result<Option<Holder>, NoAnswer> {
     let (image, own, mut found) = (handles.metadata.image(), handles.config.node_id, Ok(None));
     let partition = image.partition(log.id().topic, log.id().partition);
     let Some(partition) = partition.filter(|partition| !is_needed_despite_loss(partition, own)) else { return found };
@@ -83,7 +89,9 @@ pub(super) async fn find_holder(handles: &RepairHandles, log: &PartitionLog) -> 
                         return Ok(Some(Holder { node_id, offset }));
                     }
                 }
-                Some((Answer::Later, _)) | None if partition.in_sync.contains(&node_id) => found = Err(NoAnswer),
+                Some((Answer::Later, _)) | None if partition.in_sync.contains(&node_id) || known == Some(node_id) => {
+                    found = Err(NoAnswer)
+                }
                 _ => {}
             }
         }

@@ -27,6 +27,8 @@ enum Finding {
     Nowhere,
     /// This replica has some of the later damaged records.
     PartlyOn(BrokerId),
+    /// This replica ends before committed ones. It may have been rebuilt, and have had them on a disk that is away.
+    EndsEarlier(BrokerId),
 }
 
 impl Loss {
@@ -56,6 +58,14 @@ impl Loss {
                  give these records up: chronik-server repair -d {} --accept-data-loss",
                 handles.config.data_dir.display()
             ),
+            Finding::EndsEarlier(node) => error!(
+                partition,
+                offset,
+                "records are damaged on the disk of this node, and cannot be read. The replica of node {node} ends before them. \
+                 {cause}. Fix: stop this node, and put the file back from a backup, or from an offline disk or an old copy of node \
+                 {node}. If there is none, give these records up: chronik-server repair -d {} --accept-data-loss --force",
+                handles.config.data_dir.display()
+            ),
             Finding::PartlyOn(node) => error!(
                 partition,
                 offset,
@@ -69,22 +79,27 @@ impl Loss {
     /// Returns `None` while a replica does not answer.
     async fn find(&mut self, handles: &RepairHandles, log: &PartitionLog, at: Place) -> Option<Finding> {
         let image = handles.metadata.image();
-        let replicas = others(image.partition(log.id().topic, log.id().partition)?, handles.config.node_id);
+        let (partition, mut finding) = (image.partition(log.id().topic, log.id().partition)?, Finding::Nowhere);
         if self.offsets.is_none() {
             self.offsets = Some(log.damaged_offsets(at, now_ms()).ok()?);
         }
         let probes = Vec::from_iter(self.offsets.iter().flatten().flat_map(probed_offsets));
-        for id in replicas {
+        for id in others(partition, handles.config.node_id) {
             for offset in &probes {
                 match source::ask_replica(handles, id, log, *offset).await?.0 {
                     Answer::Records(_) => return Some(Finding::PartlyOn(id)),
                     Answer::None => {}
-                    Answer::Behind => break,
+                    Answer::Behind => {
+                        if *offset < log.high_watermark() && !partition.adding().contains(&id) {
+                            finding = Finding::EndsEarlier(id);
+                        }
+                        break;
+                    }
                     Answer::Later => return None,
                 }
             }
         }
-        Some(Finding::Nowhere)
+        Some(finding)
     }
 }
 

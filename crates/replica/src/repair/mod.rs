@@ -171,6 +171,8 @@ struct Attempt {
     loss: lost::Loss,
     /// The node that the log has named for given-up records.
     holder: Option<BrokerId>,
+    /// That of the last try. A replica may have returned since.
+    partition_epoch: Option<i32>,
 }
 
 #[derive(Default)]
@@ -195,7 +197,7 @@ impl Repair {
         for segment in &damaged {
             self.attempts.entry((segment.log, segment.base)).or_insert_with(|| {
                 let place = Place::start_of(segment.base);
-                Attempt { found: now, next: now, place, is_logged: false, sources: BTreeSet::new(), warnings: BTreeMap::new(), loss: lost::Loss::default(), holder: None }
+                Attempt { found: now, next: now, place, is_logged: false, sources: BTreeSet::new(), warnings: BTreeMap::new(), loss: lost::Loss::default(), holder: None, partition_epoch: None }
             });
             self.waiting.insert(segment.log);
         }
@@ -205,13 +207,12 @@ impl Repair {
         self.attempts
             .retain(|(log, base), _| damaged.iter().any(|segment| (segment.log, segment.base) == (*log, *base)));
         self.place_replicas(handles);
-        let mut continues = false;
+        let (image, mut continues) = (handles.metadata.image(), false);
         for segment in damaged {
-            let Some(attempt) =
-                self.attempts.get_mut(&(segment.log, segment.base)).filter(|attempt| attempt.next <= now)
-            else {
-                continue;
-            };
+            let epoch = image.partition(segment.log.topic, segment.log.partition).map(|held| held.partition_epoch);
+            let is_due = |attempt: &&mut Attempt| attempt.next <= now || attempt.partition_epoch != epoch;
+            let Some(attempt) = self.attempts.get_mut(&(segment.log, segment.base)).filter(is_due) else { continue };
+            attempt.partition_epoch = epoch;
             let outcome = mend(handles, segment, attempt).await;
             let pause = match outcome {
                 Outcome::Continues => Duration::ZERO,
@@ -276,7 +277,7 @@ async fn mend(handles: &RepairHandles, segment: DamagedSegment, attempt: &mut At
                     attempt.place = Place::start_of(base);
                     return Outcome::Later;
                 }
-                match given_up::find_holder(handles, &log).await {
+                match given_up::find_holder(handles, &log, attempt.holder).await {
                     Ok(None) => {}
                     Ok(Some(given_up::Holder { node_id, offset })) => {
                         if attempt.holder.replace(node_id) != Some(node_id) {

@@ -110,8 +110,7 @@ impl Collector<'_> {
         let listed: BTreeSet<_> = listed.iter().map(|name| format!("{parent}/{name}")).collect();
         let is_unlisted = |segment: &&TieredSegment| !listed.contains(&names::segment(parent, segment.id));
         let unlisted = Vec::from_iter(tiered.segments_from(tiered.start_offset()).filter(is_unlisted));
-        self.worker.tier.cache.set_unlisted(log, unlisted.iter().map(|segment| segment.id).collect());
-        for segment in unlisted {
+        for (index, segment) in unlisted.iter().enumerate() {
             let directory = names::segment(parent, segment.id);
             // Some stores list a new object late.
             match self.worker.store.head(&names::index(&directory)).await {
@@ -126,11 +125,13 @@ impl Collector<'_> {
                         .log(log)
                         .is_some_and(|now| now.contains(segment.id)) =>
                 {
+                    self.worker.tier.cache.set_unlisted(log, unlisted[index..].iter().map(|lost| lost.id).collect());
                     return Err(TierError::Lost { directory, end_offset: segment.end_offset });
                 }
                 _ => {}
             }
         }
+        self.worker.tier.cache.set_unlisted(log, Vec::new());
         Ok(())
     }
 

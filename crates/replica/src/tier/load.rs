@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use chronik_runtime::task::spawn_local;
 use chronik_state::ids::LogId;
-use chronik_tier::segment::TierError;
+use chronik_tier::segment::{TierError, names};
 use chronik_tier::{ErrorKind, StoreError};
 use tokio::time::{Instant, timeout};
 
@@ -47,14 +47,20 @@ async fn load(worker: Rc<Worker>, log: LogId, directory: Arc<str>, item: Item) {
     // Retention may have deleted the segment meanwhile.
     if worker.manager.metadata.image().tier().log(log).is_some_and(|tiered| tiered.contains(item.segment.id)) {
         worker.tier.board.note_read(log, item.segment.end_offset, loaded.as_ref().err());
-        let is_lost = matches!(
-            loaded,
-            Err(TierError::Damaged(_) | TierError::Store(StoreError { kind: ErrorKind::NotFound, .. }))
-        );
+        let is_lost = match &loaded {
+            Err(TierError::Store(StoreError { kind: ErrorKind::NotFound, .. })) => has_owner(&worker).await,
+            loaded => matches!(loaded, Err(TierError::Damaged(_))),
+        };
         worker.tier.cache.set_lost(log, item.segment.id, is_lost);
     }
     worker.tier.cache.finish(log, item, loaded.ok());
     wake_readers(&worker, [log].into());
+}
+
+/// A store without that object may be a wrong one, or not mounted.
+async fn has_owner(worker: &Worker) -> bool {
+    let Some(key) = names::owner(worker.manager.metadata.image().tier()) else { return false };
+    worker.store.head(&key).await.is_ok()
 }
 
 fn wake_readers(worker: &Worker, logs: BTreeSet<LogId>) {

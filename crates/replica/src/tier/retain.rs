@@ -119,10 +119,13 @@ async fn remove_files(worker: &Worker, store: StoreIndex, lsn: Option<Lsn>) {
     }
 }
 
-/// Returns the start of the first local records that the store may have lost.
+/// Returns the start of the first local records that the store may have lost. Only a leader lists the store, and reports that.
 fn first_doubtful_offset(worker: &Worker, partition: &Partition) -> Option<Offset> {
-    let doubtful = Some(worker.tier.cache.doubtful_segments(partition.id)).filter(|segments| !segments.is_empty())?;
+    let unlisted = worker.tier.cache.unlisted_segments(partition.id);
+    if unlisted.is_empty() || partition.epoch_as_leader().is_none() {
+        return None;
+    }
     let (tiered, start_offset) = (partition.tiered_log(), partition.log.log_start_offset());
-    let first = tiered.segments_from(start_offset).find(|segment| doubtful.contains(&segment.id))?;
+    let first = tiered.segments_from(start_offset).find(|segment| unlisted.contains(&segment.id))?;
     Some(first.id.base_offset.max(start_offset))
 }

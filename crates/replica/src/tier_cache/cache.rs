@@ -53,7 +53,7 @@ struct State {
     crowded: BTreeSet<LogId>,
     /// The segments whose last load has found an object missing or damaged.
     lost: BTreeSet<(LogId, SegmentId)>,
-    /// Those that the last listing of their partition has lacked.
+    /// Those that the last listing of their partition has lacked, if it has reported a loss.
     unlisted: BTreeMap<LogId, Vec<SegmentId>>,
 }
 
@@ -139,11 +139,8 @@ impl TierCache {
         _ = if segments.is_empty() { unlisted.remove(&log) } else { unlisted.insert(log, segments) };
     }
 
-    /// Returns the segments of a partition that a load or a listing has not found whole.
-    pub(crate) fn doubtful_segments(&self, log: LogId) -> BTreeSet<SegmentId> {
-        let state = self.state.lock();
-        let lost = state.lost.iter().filter(|(id, _)| *id == log).map(|(_, segment)| segment);
-        lost.chain(state.unlisted.get(&log).into_iter().flatten()).copied().collect()
+    pub(crate) fn unlisted_segments(&self, log: LogId) -> Vec<SegmentId> {
+        self.state.lock().unlisted.get(&log).cloned().unwrap_or_default()
     }
 
     /// Stores the result of a load; `None` if it has failed.

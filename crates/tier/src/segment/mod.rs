@@ -32,7 +32,7 @@ pub enum TierError {
     Damaged(String),
     #[error(
         "the store has lost the segment {directory}. Restore its objects, or give up the records before offset \
-         {end_offset} with DeleteRecords. Until then the leader keeps any local copy, from which consumers can save them"
+         {end_offset} with DeleteRecords. If consumers can still read them, save them now: only this leader holds back its local copy, and not beyond a restart or a move"
     )]
     Lost { directory: String, end_offset: i64 },
     #[error("the store did not answer in time")]

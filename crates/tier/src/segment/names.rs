@@ -8,6 +8,11 @@ pub fn root(catalog: &Catalog) -> Option<String> {
     Some(format!("tiered/{}", catalog.root()?.directory))
 }
 
+/// The object that names the store and its owner.
+pub fn owner(catalog: &Catalog) -> Option<String> {
+    Some(format!("{}/owner", root(catalog)?))
+}
+
 /// Returns the directory of one generation of a topic.
 pub fn topic(root: &str, topic: TopicId, generation: u64) -> String {
     format!("{root}/{topic}-{generation}")

@@ -15,7 +15,7 @@ static WRITING: Mutex<()> = Mutex::const_new(());
 /// Checks that this cluster may change the store, and writes the marker if necessary. Returns the id of the store.
 /// Only with `may_take_over` does it supersede another owner.
 pub async fn claim(store: &Store, catalog: &Catalog, random: u64, may_take_over: bool) -> Result<u64, TierError> {
-    let key = format!("{}/owner", names::root(catalog).ok_or(NotOwner::OtherStore)?);
+    let key = names::owner(catalog).ok_or(NotOwner::OtherStore)?;
     let mut has_lost = false;
     loop {
         let found = match store.read(&key).await {
