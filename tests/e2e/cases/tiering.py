@@ -300,10 +300,12 @@ def the_store_replaces_a_lost_segment(cx):
     topic.until(LATEST_TIERED, lambda offset: offset > 0)
     directory = disk.directory(node, topic.name, disk.topic_id(cx, topic.name), 0)
     node.stop()
-    min(directory.glob("*.log")).unlink()
+    intact = (first := min(directory.glob("*.log"))).read_bytes()
+    first.unlink()
     node.start()
-    topic.until(EARLIEST_LOCAL, lambda offset: offset > 0)
+    eventually(lambda: first.exists() and first.read_bytes() == intact, "the node has copied the segment back")
     topic.check()
+    equal(topic.offset(EARLIEST_LOCAL), 0)
 
 
 @tiering_case
