@@ -4,7 +4,7 @@
 //! would delete the only values of other keys.
 
 use chronik_log::CompactError;
-use chronik_state::backup::Lineage;
+use chronik_state::backup::{Lineage, RESTORE_CONFIG};
 use chronik_state::ids::TimestampMs;
 use chronik_state::metadata::Image;
 use chronik_state::partition::compaction::Demand;
@@ -24,7 +24,12 @@ impl Partition {
 
     /// Returns whether the cleaner is about to compact restored records.
     fn is_first_pass_due(&self, image: &Image, now_ms: TimestampMs) -> Result<bool, CompactError> {
-        let lineage = image.topic_by_id(self.id.topic).and_then(|topic| Lineage::of(&topic.configs));
+        let topic = image.topic_by_id(self.id.topic);
+        // The settings can be newer than the image, which then has no lineage yet.
+        if topic.is_some_and(|topic| topic.configs.contains_key(RESTORE_CONFIG)) {
+            return Ok(true);
+        }
+        let lineage = topic.and_then(|topic| Lineage::of(&topic.configs));
         let Some(last_epoch) = lineage.and_then(|lineage| lineage.last_epoch(self.id.partition as usize)) else {
             return Ok(false);
         };
