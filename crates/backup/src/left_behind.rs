@@ -55,7 +55,7 @@ pub(super) async fn not_restored<'a>(cluster: &Cluster, metadata: &Metadata, sav
     unrelated.map(|(_, topic)| topic.name.as_str()).collect()
 }
 
-/// Returns the names of the `saved` topics with a partition that ends earlier in the cluster. New records can hide that.
+/// Returns the names of the `saved` topics with a partition that ends earlier in the cluster. Producers may have refilled those offsets already.
 pub(super) async fn shorter<'a>(cluster: &Cluster, saved: impl Iterator<Item = &'a Topic>) -> Vec<&'a str> {
     let partitions = |topic: &'a Topic| {
         (0..).zip(&topic.partitions).map(move |(index, saved)| (&*topic.name, index, saved.end_offset))

@@ -50,7 +50,7 @@ pub(crate) async fn restore_if_empty(
     cluster: &Cluster,
     repository: &Repository,
 ) -> Result<(), String> {
-    // Its operator has deleted the topics, and perhaps users and ACLs. A cluster with `restore_if_empty` owns the journal instead.
+    // An operator has deleted this cluster's topics, and perhaps users and ACLs. A cluster with `restore_if_empty` owns the journal instead.
     let was_restored = journal.node.metadata.image().has_restored_records();
     if journal.config.source.is_some() && was_restored && topics(journal) == Topics::None {
         info!(

@@ -244,7 +244,7 @@ impl<'a> BatchView<'a> {
         self.bytes.len() == HEADER_BYTES && self.record_count() == 0 && self.producer_id() < 0
     }
 
-    /// Whether it is a [`marker_filler`](crate::records::marker_filler).
+    /// Whether the batch is a [`marker_filler`](crate::records::marker_filler).
     pub fn is_marker_filler(&self) -> bool {
         self.is_filler() && self.base_timestamp() >= 0
     }

@@ -112,7 +112,7 @@ impl Damages {
         }
     }
 
-    /// Forgets all about a deleted log. A move may bring it back at once, without damage.
+    /// Forgets the damage and the given-up offsets of a deleted log. A move may bring it back at once, without damage.
     pub(crate) fn forget_log(&self, log: LogId) {
         let of_log = (log, Offset::MIN)..=(log, Offset::MAX);
         let bases = Vec::from_iter(self.segments.lock().range(of_log).map(|((_, base), _)| *base));

@@ -25,11 +25,11 @@ use crate::{control_socket, directory};
 /// The damaged records that `repair` gives up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GiveUp {
-    /// It only lists them.
+    /// The command only lists the damaged records.
     Nothing,
-    /// Those that never had another copy, and those that the running node has found on no other replica and in no object store.
+    /// Records that never had another copy, and those that the running node has found on no other replica and in no object store.
     Lost,
-    /// Also those that another replica may have.
+    /// Also records that another replica may have.
     All,
 }
 

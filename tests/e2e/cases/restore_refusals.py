@@ -185,7 +185,9 @@ def a_takeover_names_what_was_not_restored(cx):
     destroy(cx, journal.nodes)
     journal.start().backups.run("restore", "pay", "--until", earlier)
     warning = journal.backups.run("take-over", "--yes", "-b", cx.bootstrap).error
-    assert "later records of topic `pay`" in warning, warning
+    point = re.search("later records of topic `pay`.*`(--until .*)`", warning)[1]
+    journal.backups.run("restore", "pay", "--prefix", "later.", *point.split())
+    equal(topic_values(cx, "later.pay"), ["paid", "later"])
     advice = re.search("lacks some of its acls,quotas,settings.*`(--until .*)` and `(.*)`", warning).groups()
     journal.backups.run("restore", "pay", "--prefix", "spare.", *" ".join(advice).split())
     assert any(acl["name"] == "pay" for acl in commands.document(cx, "acl", "list"))

@@ -58,8 +58,8 @@ pub(super) fn compare(
     later
 }
 
-/// Gives the consumer groups of the `newest` point their offsets of the `exact` one, if any topic has had a transaction since. That may
-/// have committed those offsets, and its output may be missing. Returns whether an offset in a wanted topic goes back.
+/// Gives the consumer groups of the `newest` point their offsets of the `exact` one, if any topic has had a transaction since. That transaction
+/// may have committed those offsets, and its output may be missing. Returns whether an offset in a wanted topic goes back.
 pub(super) fn keep_exact_offsets(wanted: &[String], exact: &Manifest, (newest, tail): (&mut Manifest, &Tail)) -> bool {
     if !compare(&[], exact, (newest, tail), 0).has_markers {
         return false;

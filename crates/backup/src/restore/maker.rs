@@ -10,7 +10,7 @@ use crate::configs;
 use crate::error::Error;
 use crate::options::RestoreOptions;
 
-/// The first request mostly decides.
+/// The restore stops at the first restored topic, which the first request mostly has.
 const TOPICS_PER_REQUEST: usize = 100;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

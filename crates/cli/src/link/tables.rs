@@ -7,7 +7,7 @@ use chronik_state::table::TableSettings;
 use crate::print;
 use crate::text::listed;
 
-/// Says nothing of topics whose configs the user may not read.
+/// The command leaves out the topics whose configs the user may not read.
 pub(super) async fn warn_of_new_copies(cluster: &Cluster, names: &[&str]) {
     if names.is_empty() {
         return;

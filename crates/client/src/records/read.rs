@@ -75,7 +75,7 @@ impl<'a> Batch<'a> {
         i32::from_be_bytes(self.field(12))
     }
 
-    /// Whether a link or a restore has written it for markers and aborted records alone, and so not for compacted ones.
+    /// Whether a link or a restore has written this batch for markers and aborted records alone, and so not for compacted ones.
     pub fn is_marker_filler(&self) -> bool {
         self.record_count() == 0 && self.producer_id() < 0 && i64::from_be_bytes(self.field(27)) >= 0
     }

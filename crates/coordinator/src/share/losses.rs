@@ -66,8 +66,8 @@ impl SharePartitionManager {
     }
 
     /// Has the group loaded if a log that this node leads starts after the offset in the request, or goes on with
-    /// offsets without a job. Those are noted while the leader can still tell them from jobs. So is the offset of an unclean
-    /// election, before another one follows.
+    /// offsets without a job. Those are noted while the leader can still tell them from jobs. The leader also loads a
+    /// group whose progress is older than an unclean election, before another election follows.
     pub(super) fn note_overtaken(&self, request: &ShareStateRequest) {
         let read_committed = self.configs.share_group_settings(&request.group_id).read_committed;
         let is_overtaken = |item: &ShareStateItem| {

@@ -1,7 +1,7 @@
-//! Finds offsets that an operator has given up here, although another replica has them: it was away, or got its file back.
+//! Finds offsets that an operator has given up on this node, although another replica has them: its node was down, or got the file back.
 //!
-//! The segment then counts as damaged, so this replica gives up the lead, and no move keeps only it. The records are not copied
-//! back, because the log has forgotten which of them were aborted.
+//! The segment then counts as damaged, so this replica gives up the lead, and no move keeps only it. The node does not copy the
+//! records back, because the log has forgotten which of them were aborted.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -24,12 +24,12 @@ pub(super) struct Holder {
     pub(super) offset: Offset,
 }
 
-/// An in-sync replica, or the one that is known to have the records, cannot be asked now.
+/// An in-sync replica does not answer, or the one on which this node has found the records.
 pub(super) struct NoAnswer;
 
 /// Asks the other replicas after each change of their partition.
 pub(super) struct Watch {
-    /// `None` without such offsets.
+    /// `None` while the store has no given-up offsets.
     pub(super) next_at: Option<Instant>,
     asked_in_epoch: BTreeMap<LogId, i32>,
 }
@@ -65,13 +65,13 @@ impl Watch {
                 storage.note_damaged(id, base);
             }
         }
-        // A stale entry only costs a question.
+        // If the write fails, the next start asks the replicas once more.
         let _ = storage.save_damaged_segments();
         self.next_at = (!storage.given_up_offsets().is_empty()).then(|| Instant::now() + INTERVAL);
     }
 }
 
-/// Returns none also while the partition needs this replica as it is.
+/// Returns a replica that has given-up records; none while writes wait for this replica.
 pub(super) async fn find_holder(
     handles: &RepairHandles,
     log: &PartitionLog,
@@ -99,7 +99,7 @@ pub(super) async fn find_holder(
     found
 }
 
-/// Returns the first of `offsets` at which `bytes` have a record that the log lacks. That of a diverged replica has another epoch.
+/// Returns the first of `offsets` at which `bytes` have a record that the log lacks. A diverged replica's batch has another epoch.
 fn first_lacking(log: &PartitionLog, bytes: &[u8], offsets: &Range<Offset>) -> Option<Offset> {
     let mut filled = batches(bytes).flatten().filter(|batch| batch.record_count() > 0 && !batch.is_control());
     let batch = filled.find(|batch| batch.last_offset() >= offsets.start)?;
@@ -108,7 +108,7 @@ fn first_lacking(log: &PartitionLog, bytes: &[u8], offsets: &Range<Offset>) -> O
     (is_same && is_empty_at(log, offset)).then_some(offset)
 }
 
-/// The log may have been truncated, and filled again.
+/// A follower may have truncated its log, and copied these offsets again.
 fn is_empty_at(log: &PartitionLog, offset: Offset) -> bool {
     let request = ReadRequest { offset, max_bytes: 1, end_offset: Offset::MAX, at_least_one: true, now_ms: now_ms() };
     let bytes = log.read(request).ok().and_then(|outcome| outcome.to_vec().ok());

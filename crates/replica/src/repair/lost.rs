@@ -11,13 +11,13 @@ use super::peer::Answer;
 use super::{RepairHandles, others, source};
 use crate::partition::display_name;
 
-/// A longer run of damaged offsets is sampled, because a missing file may have had millions.
+/// The node samples a longer run of damaged offsets, because a missing file may have had millions.
 const PROBES_MAX: usize = 256;
 
-/// What is known of a segment whose first damaged batch no replica has.
+/// This node's findings about a segment whose first damaged batch no replica has.
 #[derive(Default)]
 pub(super) struct Loss {
-    /// The damaged offsets. Finding them reads the segment, so they are kept.
+    /// The damaged offsets. The node reads the segment to find them, so it keeps them.
     offsets: Option<Vec<Range<Offset>>>,
     logged: Option<Finding>,
 }
@@ -25,9 +25,9 @@ pub(super) struct Loss {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Finding {
     Nowhere,
-    /// This replica has some of the later damaged records.
+    /// That node has some of the later damaged records.
     PartlyOn(BrokerId),
-    /// This replica ends before committed ones. It may have been rebuilt, and have had them on a disk that is away.
+    /// That node's log ends before committed records. The node may have rebuilt it, and have them on a disk that is away.
     EndsEarlier(BrokerId),
 }
 

@@ -164,14 +164,14 @@ struct Attempt {
     /// All before this is known to be whole.
     place: Place,
     is_logged: bool,
-    /// The sources that had damaged records.
-    sources: BTreeSet<String>,
-    /// The last warning for each source. A retry that fails for the same reason logs nothing.
-    warnings: BTreeMap<String, String>,
+    /// The nodes that had damaged records. `None` is the object store.
+    sources: BTreeSet<Option<BrokerId>>,
+    /// The last warning for each of them. A retry that fails for the same reason logs nothing.
+    warnings: BTreeMap<Option<BrokerId>, String>,
     loss: lost::Loss,
     /// The node that the log has named for given-up records.
     holder: Option<BrokerId>,
-    /// That of the last try. A replica may have returned since.
+    /// The partition's epoch at the last try. The node tries again in a new one, because a replica may have returned.
     partition_epoch: Option<i32>,
 }
 
@@ -290,7 +290,8 @@ async fn mend(handles: &RepairHandles, segment: DamagedSegment, attempt: &mut At
                     }
                     Err(given_up::NoAnswer) => return Outcome::Later,
                 }
-                info!(partition, segment = base, from = ?attempt.sources, "the damaged segment is repaired");
+                let (nodes, store) = (BTreeSet::from_iter(attempt.sources.iter().flatten()), attempt.sources.contains(&None));
+                info!(partition, segment = base, ?nodes, store, "the damaged segment is repaired");
                 return Outcome::Mended;
             }
             Ok(Checked::Until(next)) => attempt.place = next,
@@ -322,7 +323,7 @@ async fn mend(handles: &RepairHandles, segment: DamagedSegment, attempt: &mut At
                 let is_replicated = handles.partitions.partition(id).is_some_and(|known| known.is_replicated());
                 let cause = is_replicated.then(|| log.set_unreadable_directory_aside()).and_then(Result::err);
                 let reason = cause.map_or_else(|| error.to_string(), |cause| format!("{error}, and it cannot be renamed: {cause}"));
-                if attempt.warnings.insert(String::new(), reason.clone()).as_ref() != Some(&reason) {
+                if attempt.warnings.insert(Some(handles.config.node_id), reason.clone()).as_ref() != Some(&reason) {
                     warn!(partition, segment = base, "the damaged segment cannot be read: {reason}");
                 }
                 return Outcome::Later;
@@ -339,8 +340,8 @@ async fn mend_at(
     log: &PartitionLog,
     at: Place,
     shared_end_offset: Offset,
-    warnings: &mut BTreeMap<String, String>,
-) -> Result<String, Outcome> {
+    warnings: &mut BTreeMap<Option<BrokerId>, String>,
+) -> Result<Option<BrokerId>, Outcome> {
     let image = handles.metadata.image();
     let Some(partition) = image.partition(log.id().topic, log.id().partition) else { return Err(Outcome::Later) };
     let offset = log.needed_offset(at);
@@ -357,11 +358,9 @@ async fn mend_at(
             Some(id) => source::ask_replica(handles, id, log, offset).await,
             None => Some((Source::Store.fetch(handles, log, offset).await, Source::Store)),
         };
-        let name = replica.map_or_else(|| "the object store".to_owned(), |id| format!("node {id}"));
-        let is_complete = |id| partition.in_sync.contains(&id) || partition.is_candidate(id) || partition.is_voter(id);
         match answer {
             Some((Answer::Records(records), source)) => match (Transfer { handles, log, source: &source, leader_epoch, shared_end_offset }).repair(at, &records).await {
-                Ok(()) => return Ok(name),
+                Ok(()) => return Ok(replica),
                 Err(MendError::Fatal(fatal)) => {
                     handles.shutdown.fail(&fatal);
                     return Err(Outcome::Later);
@@ -371,14 +370,14 @@ async fn mend_at(
                     // It has them; they could not be written here.
                     all_lack_them &= !matches!(error, MendError::Read(_) | MendError::Postponed(_));
                     let reason = error.to_string();
-                    if warnings.get(&name) != Some(&reason) {
-                        warn!(partition = %display_name(&image, log.id()), from = name, offset = at.offset, "damaged records \
+                    if warnings.get(&replica) != Some(&reason) {
+                        warn!(partition = %display_name(&image, log.id()), node = replica, offset = at.offset, "damaged records \
                             could not be replaced: {reason}. The node keeps trying");
-                        warnings.insert(name, reason);
+                        warnings.insert(replica, reason);
                     }
                 }
             },
-            Some((Answer::Behind, _)) if replica.is_some_and(is_complete) => {
+            Some((Answer::Behind, _)) if replica.is_some_and(|id| partition.relies_on(id)) => {
                 all_lack_them = false;
                 is_unreplicated |= offset >= log.high_watermark();
             }

@@ -104,7 +104,7 @@ fn examine<'a>(
     damage.discarded = discarder.discard_after(place, now_ms(), &|lost, is_doubtful| {
         announce(&damage.cause, lost, is_doubtful);
         lost.iter().for_each(|offsets| storage.set_given_up(log.id(), offsets.clone(), true));
-        // The command may be interrupted. Its last attempt reports a failure.
+        // An operator may interrupt the command. It writes the list again at its end, and reports a failure then.
         let _ = storage.save_damaged_segments();
     })?;
     storage.forget_damaged(log.id(), base);

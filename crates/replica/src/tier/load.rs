@@ -57,7 +57,7 @@ async fn load(worker: Rc<Worker>, log: LogId, directory: Arc<str>, item: Item) {
     wake_readers(&worker, [log].into());
 }
 
-/// A store without that object may be a wrong one, or not mounted.
+/// A store without the object `owner` may be a wrong one, or not mounted.
 async fn has_owner(worker: &Worker) -> bool {
     let Some(key) = names::owner(worker.manager.metadata.image().tier()) else { return false };
     worker.store.head(&key).await.is_ok()

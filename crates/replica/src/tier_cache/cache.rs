@@ -53,7 +53,7 @@ struct State {
     crowded: BTreeSet<LogId>,
     /// The segments whose last load has found an object missing or damaged.
     lost: BTreeSet<(LogId, SegmentId)>,
-    /// Those that the last listing of their partition has lacked, if it has reported a loss.
+    /// The segments that the leader's last listing has lacked, if the leader has reported a loss.
     unlisted: BTreeMap<LogId, Vec<SegmentId>>,
 }
 

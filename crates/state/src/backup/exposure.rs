@@ -60,7 +60,7 @@ pub struct Comparison<'a> {
     pub copies: &'a CopyAcls,
     /// The cluster has made the backup.
     pub is_own: bool,
-    /// It has taken over the journal of the one that has, but perhaps not its ACLs.
+    /// The cluster has taken over the journal or the topics of the backup's cluster, but perhaps not its ACLs.
     pub is_successor: bool,
 }
 

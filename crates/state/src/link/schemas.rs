@@ -21,7 +21,7 @@ impl Image {
 
     /// Returns whether the IDs in the copied records of a mirror, also an opened one, may name other schemas in this cluster.
     ///
-    /// Two registries are known to agree only if one is or was a copy of the other. Once that is opened, its new IDs follow a gap.
+    /// A node trusts two registries to agree only if one is or was a copy of the other. Once that is opened, its new IDs follow a gap.
     pub fn has_foreign_schema_ids(&self, topic: &str) -> bool {
         let registry = self.mirror_named(SCHEMAS_TOPIC).map(|registry| &registry.source.cluster_id);
         self.mirror_named(topic)

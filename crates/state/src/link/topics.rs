@@ -135,7 +135,8 @@ impl Controller {
         }
         let is_refused = image.check_source(link, &source.cluster_id).is_err();
         let by_name: BTreeMap<&str, &SourceTopic> = source.topics.iter().map(|topic| (&*topic.name, topic)).collect();
-        // A mirror does not show its source before it is opened. This cluster is that unless its own registry is a mirror too.
+        // A closed mirror does not show its source. The link takes this cluster for that of the source's registry, unless
+        // this cluster's registry is a mirror too.
         let has_original = image.topic(SCHEMAS_TOPIC).is_some_and(|registry| registry.mirror_link().is_none());
         let has_registry_copy = by_name.get(SCHEMAS_TOPIC).is_some_and(|registry| {
             registry.is_opened_from(image) || (has_original && registry.own.contains_key(MIRROR_CONFIG))

@@ -56,7 +56,7 @@ pub fn may_give_up(damaged: &[Range<Offset>], lost: &[Range<Offset>]) -> bool {
     damaged.iter().all(|damaged| lost.iter().any(|lost| lost.start <= damaged.start && damaged.end <= lost.end))
 }
 
-/// Returns whether a replica that lacks only given-up records follows again, because writes wait for it. Nothing mends it meanwhile.
+/// Returns whether a replica that lacks only given-up records follows again, because writes wait for it. No repair will mend it.
 pub fn is_needed_despite_loss(partition: &Partition, broker: BrokerId) -> bool {
     !partition.in_sync.contains(&broker) && partition.in_sync.len() < partition.required_in_sync()
 }

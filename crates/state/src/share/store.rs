@@ -141,7 +141,7 @@ impl ShareStore {
                 Some(Entry { epochs: *epochs, progress, is_initial: false, first_partition_count })
             }
             (Command::Write { .. }, _) => return None,
-            // The operator means the records that have these offsets now.
+            // A reset names the present records, so no claim cuts it for an earlier election.
             (Command::Reset(progress), _) => Some(create(progress, unclean_epoch, false)),
             (Command::Delete, _) => None,
         };

@@ -86,7 +86,7 @@ impl Controller {
         records.extend(stops);
     }
 
-    /// Among the records of a link or a restore, nothing else tells the gaps of this cluster's compaction from copied ones.
+    /// Without this mark, the writer takes the gaps of this cluster's compaction for those of a link or a restore.
     fn mark_as_off(&self, name: &str) -> Option<Record> {
         let tables = self.image().tables();
         let table = tables.table(name).filter(|table| table.head.mode.is_upsert() && table.head.complete_ms > 0)?;
