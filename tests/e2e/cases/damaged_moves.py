@@ -87,9 +87,9 @@ def a_move_to_one_replica_mends_that_from_its_origin(cx):
 def damage_that_no_replica_can_mend_holds_a_lower_replication_factor(cx):
     """The other replica may have intact records behind it."""
     cluster, topic = cx.cluster, written_topic(cx, [1, 3])
-    commands.run(cx, "compact", "-d", cluster[1].data_dir, bootstrap=False)
-    for node in cluster[1], cluster[3]:
-        damage(node)
+    # Node 1 would mend its copy while node 3 is still intact, so both stay down until both are damaged.
+    break_values(cx, cluster[1], VALUES[1]), break_values(cx, cluster[3], VALUES[1])
+    cluster.come_back([cluster[1], cluster[3]])
     eventually(lambda: "no other replica has them" in cluster[3].log_tail(1000), "node 3 has asked for the records", timeout_s=100)
     cluster.wait_in_sync(topic)
     move = ["cluster", "move", "-t", topic, "-p", 0, "--to", 3, "--yes", "--timeout", "3s"]
