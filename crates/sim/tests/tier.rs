@@ -15,9 +15,15 @@ fn acknowledged_records_stay_readable_and_no_garbage_is_left() {
         assert_eq!(outcome.failure, None, "cargo run --release -p chronik-sim -- tier replay {seed}");
         total.add(&outcome.statistics);
     }
-    for event in
-        ["lost answers", "delayed requests", "failed requests", "restarted leaders", "copied segments", "switches"]
-    {
+    for event in [
+        "lost answers",
+        "delayed requests",
+        "failed requests",
+        "restarted leaders",
+        "copied segments",
+        "switches",
+        "replacements",
+    ] {
         assert!(total.0.get(event).is_some_and(|count| *count > SEEDS / 2), "too few {event}: {total}");
     }
     assert!(tier::run(1, true) == tier::run(1, true));

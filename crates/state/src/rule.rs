@@ -557,8 +557,12 @@ rules! {
         OnlyStableRecordsAreTiered,
         /// An uploader keeps its objects if their commit got no answer. It may have succeeded.
         UnansweredCommitsKeepObjects,
-        /// Local retention deletes only records whose upload is committed. Else they are lost while the store fails.
-        LocalRecordsAwaitUpload,
+        /// Local retention deletes only records that the replica has just found in the store. Else it deletes their last copy.
+        DeletionsCheckTheStore,
+        /// Only a replica with all records of a lost segment uploads it again. Else the segment gets a gap that nobody reports.
+        ReplacementsAreWhole,
+        /// A replica that has diverged uploads no lost segment. Else the offsets of the segment get other records.
+        ReplacementsHaveTheSameHistory,
         /// A leader that lacks tiered records restarts its log after them. Else it gives their offsets to other records.
         LeadersContinueTheTier,
         /// A follower appends tiered records only to a log with the same epochs. Else they hide that it has diverged.

@@ -49,10 +49,11 @@ def tiering_on_one_node(cx):
         tier(cx, topic, [node])
     directory = node.data_dir / "topics" / disk.in_hexadecimal(disk.topic_id(cx, topic))
     eventually(lambda: not files_below(directory, ".log"), lambda: f"these files are deleted: {files_below(directory, '.log')}")
+    equal([gets(store, "/index"), gets(store, ".part")], [PARTITIONS, 0], "the reads of the checks before those deletions")
 
     with store.overlapping(6, methods=("GET",), path=".part"):
         equal(len(records(cx, topic, PARTITIONS)), 10 * PARTITIONS)
-    equal(gets(store, "/index"), PARTITIONS)
+    equal(gets(store, "/index"), 2 * PARTITIONS)
     assert metric(node, "cache_bytes") <= 8 << 20
     assert gets(store, ".part") < 1.5 * PARTITIONS, gets(store, ".part")
 

@@ -29,6 +29,7 @@ from harness.tiering import (
     STORAGE_ERROR,
     TieredTopic,
     metric,
+    object_with,
     problem,
     seal,
     single_node,
@@ -122,11 +123,6 @@ def aborted_records_are_skipped(cx):
     equal(len(transactions.read(cx, topic.name, isolation="read_uncommitted")), 600)
 
 
-def object_with(store, offset):
-    [key] = [key for key in store.keys("tiered/") if key.endswith(".part") and value(offset) in store.read(key)]
-    return key
-
-
 @tiering_case
 def damaged_records_are_mended_from_the_store(cx):
     """The earlier local records stay, because the store may have lost them."""
@@ -154,20 +150,6 @@ def damaged_records_are_mended_from_the_store(cx):
     eventually(lambda: "no other replica has them" in node.log_tail(1000), "the node finds that the store lacks them", timeout_s=60)
     node.stop()
     commands.run(cx, *repair, bootstrap=False)
-
-
-@tiering_case
-def local_retention_spares_a_segment_that_the_store_has_lost(cx):
-    node, store, topic = in_directory(cx, {"local.retention.bytes": "-2"})
-    topic.write(4 * SEGMENT)
-    topic.until(LATEST_TIERED, lambda offset: offset > 3 * SEGMENT)
-    shutil.rmtree((store.path / object_with(store, SEGMENT)).parent)
-    node.stop(), node.start()
-    eventually(lambda: "has lost the segment" in problem(node, "TIER_FAILING"), "the status names the segment", timeout_s=90)
-    topic.alter({"local.retention.bytes": "1"})
-    topic.until(EARLIEST_LOCAL, lambda offset: offset > 0)
-    assert topic.offset(EARLIEST_LOCAL) <= SEGMENT
-    topic.check()
 
 
 @tiering_case

@@ -51,6 +51,11 @@ def metric(node, name, **labels):
     return http.scrape(node)(f"chronik_tier_{name}", **labels)
 
 
+def object_with(store, offset):
+    [key] = [key for key in store.keys("tiered/") if key.endswith(".part") and value(offset) in store.read(key)]
+    return key
+
+
 def let_collect(node):
     """Waits for more sweeps than fit into the watch of a start."""
 

@@ -529,7 +529,7 @@ pub(crate) const TIER_LAG_SECONDS: Metric = Metric {
     ..gauge("chronik_tier_upload_lag_seconds")
 };
 pub(crate) const TIER_FAILING: Metric = Metric {
-    help: "Number of tiered replicas on this node whose last upload, read or deletion failed, or that have no store. \
+    help: "Number of tiered replicas on this node whose last upload, read, check or deletion failed, or that have no store. \
            At least 1 while the objects of deleted topics cannot be deleted.",
     ..gauge("chronik_tier_failing_partitions")
 };
@@ -558,7 +558,7 @@ pub(crate) const TIER_COPIED_BYTES: Metric = Metric {
 };
 pub(crate) const TIER_FAILURES: Metric = Metric {
     labels: &["type"],
-    help: "Number of failed attempts of tiering: upload, read or delete.",
+    help: "Number of failed attempts of tiering: upload, read, check or delete.",
     ..counter("chronik_tier_failures_total")
 };
 pub(crate) const LINK_UP: Metric = Metric {

@@ -214,7 +214,7 @@ impl Partition {
     pub(crate) fn on_connected(self: &Arc<Self>, peer: BrokerId, ask_again: bool) {
         self.follow(peer, |partition, following| {
             let due = following.follower.is_apart() || (ask_again && following.follower.waits());
-            let due = due && following.source != Source::Store && !following.is_at_disk;
+            let due = due && !following.source.is_store() && !following.is_at_disk;
             if due {
                 let effects = following.follower.on_connected(&partition.log.epochs());
                 effects.ask.into_iter().for_each(|ask| following.request(ask));

@@ -382,7 +382,7 @@ impl Partition {
             if self.log.is_damaged() && !agreed.in_sync.contains(&broker_id) {
                 following.withdraw();
             }
-            self.turn_to_store(&mut following, false);
+            self.turn_to_store(&mut following, None);
             Role::Follower(Box::new(following))
         };
         None

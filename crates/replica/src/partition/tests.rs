@@ -306,7 +306,7 @@ fn a_new_role_begins_after_a_restart_from_the_store() {
     on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
         let partition = partition(fixture);
         assign(fixture, &partition, LEADER, 0);
-        partition.role.lock().still_following().source = Source::Store;
+        partition.role.lock().still_following().source = Source::Store { leader_start: 0 };
         let restarted = hold(&partition, || partition.restart_from_store(0, 20, Producers::default()), |partition| {
             partition.on_connected(LEADER, false);
             assert_eq!(partition.next_message_for(LEADER), None);

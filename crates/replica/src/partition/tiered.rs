@@ -10,7 +10,7 @@ use chronik_runtime::reactor::Position;
 use chronik_state::ids::{LeaderEpoch, Offset};
 use chronik_state::partition::epochs::{EpochEnd, LeaderEpochs};
 use chronik_state::partition::producers::Producers;
-use chronik_state::tier::{LocalLog, Retention, Span, TieredLog};
+use chronik_state::tier::{CatchUp, LocalLog, Retention, SegmentId, Span, TieredLog};
 use parking_lot::MutexGuard;
 
 use super::follow::Following;
@@ -24,9 +24,27 @@ use crate::tier_cache::{Tiered, Unavailable};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
     Leader,
-    Store,
+    /// With the start of the leader's disk, or 0 if the follower has not asked.
+    Store {
+        leader_start: Offset,
+    },
     /// The store has failed in this leadership.
     OnlyLeader,
+}
+
+impl Source {
+    pub(super) fn is_store(self) -> bool {
+        matches!(self, Source::Store { .. })
+    }
+}
+
+/// The result of local retention.
+#[derive(Default)]
+pub(crate) struct LocalDeletion {
+    /// The position after which files can be removed.
+    pub(crate) lsn: Option<Lsn>,
+    /// The end of the expired records that wait for a check of the store.
+    pub(crate) unchecked_until: Option<Offset>,
 }
 
 impl Partition {
@@ -123,22 +141,27 @@ impl Partition {
         Ok(read.map(|(outcome, aborted)| (outcome, if read_committed { aborted } else { Vec::new() })))
     }
 
-    /// Applies local retention to `files`, up to `kept_offset`. Returns the position after which files can be removed, if any can.
+    /// Applies local retention to `files`, as far as the node has found their records in the store: up to the segment `found`.
     pub(crate) fn delete_local(
         self: &Arc<Self>,
         retention: Retention,
         files: &[Span],
-        kept_offset: Option<Offset>,
-    ) -> Option<Lsn> {
+        found: Option<SegmentId>,
+    ) -> LocalDeletion {
         let role = self.role.lock();
         // The bounds of the log must not change under this decision. The next check tries again.
-        let tiered = self.tiered().filter(|_| !role.is_at_disk())?;
-        let offset = self.with_local(|local| tiered.log.local_start(retention, local, files, now_ms()));
-        let offset = kept_offset.map_or(offset, |kept_offset| kept_offset.min(offset));
-        let is_due =
-            offset > self.log.log_start_offset() || files.first().is_some_and(|first| first.end_offset <= offset);
+        let Some(tiered) = self.tiered().filter(|_| !role.is_at_disk()) else { return LocalDeletion::default() };
+        let (start_offset, expired_until) =
+            self.with_local(|local| (local.start_offset, tiered.log.local_start(retention, local, files, now_ms())));
+        let offset = expired_until.min(tiered.log.checked_until(found)).max(start_offset);
+        let is_due = offset > start_offset || files.first().is_some_and(|first| first.end_offset <= offset);
         // On a full disk the next check tries again.
-        is_due.then(|| self.log.delete_before(offset).ok())?.inspect(|_| self.note_log_start())
+        let deleted = is_due.then(|| self.log.delete_before(offset));
+        let is_refused = deleted.as_ref().is_some_and(Result::is_err);
+        LocalDeletion {
+            lsn: deleted.and_then(Result::ok).inspect(|_| self.note_log_start()),
+            unchecked_until: (offset < expired_until && !is_refused).then_some(expired_until),
+        }
     }
 
     /// Returns the offset up to which a follower adopts the start of its leader's disk.
@@ -158,16 +181,21 @@ impl Partition {
         self.restart_log(offset, Producers::default()).map(|()| Some(offset))
     }
 
-    /// Switches a follower to the store if that has records for it. `is_out_of_range`: its leader no longer has them.
-    pub(super) fn turn_to_store(&self, following: &mut Following, is_out_of_range: bool) -> bool {
+    /// Switches a follower to the store if that has records for it. `leader_start` is from a leader that no longer has them.
+    pub(super) fn turn_to_store(&self, following: &mut Following, leader_start: Option<Offset>) -> bool {
         let Some(tiered) = self.tiered().filter(|_| following.source == Source::Leader) else { return false };
         let Some(cache) = tiered.cache.as_ref().filter(|_| !following.follower.mends()) else { return false };
-        let is_behind = self.with_local(|local| match is_out_of_range {
-            true => tiered.log.catch_up(Retention::default(), local, 0).is_some(),
-            false => tiered.log.is_far_ahead_of(local),
+        let retention = self.settings().tier.map(|settings| settings.local).unwrap_or_default();
+        let is_behind = self.with_local(|local| {
+            let plan = |leader_start| tiered.log.catch_up(retention, local, leader_start, now_ms());
+            match leader_start {
+                Some(leader_start) => plan(leader_start).is_some(),
+                // A follower that may skip segments first asks its leader.
+                None => tiered.log.is_far_ahead_of(local) && plan(0) == plan(Offset::MAX),
+            }
         });
         if is_behind {
-            following.source = Source::Store;
+            following.source = Source::Store { leader_start: leader_start.unwrap_or(0) };
             following.follower.on_disconnected();
             cache.catch_up_wanted.notify_one();
         }
@@ -177,7 +205,14 @@ impl Partition {
     /// Returns the leader epoch of a follower that waits for records from the store.
     pub(crate) fn awaits_store_in(&self) -> Option<LeaderEpoch> {
         let Role::Follower(following) = &*self.role.lock() else { return None };
-        (following.source == Source::Store).then(|| following.follower.leader_epoch())
+        following.source.is_store().then(|| following.follower.leader_epoch())
+    }
+
+    /// Plans the copy of such a follower.
+    pub(crate) fn plan_copy(&self, tiered: &TieredLog, retention: Retention) -> Option<CatchUp> {
+        let Role::Follower(following) = &*self.role.lock() else { return None };
+        let Source::Store { leader_start } = following.source else { return None };
+        self.with_local(|local| tiered.catch_up(retention, local, leader_start, now_ms()))
     }
 
     /// Drops the log of such a follower. It waits for the disk.
@@ -228,7 +263,7 @@ impl Partition {
         let mut role = self.role.lock();
         self.await_disk(&mut role);
         let Role::Follower(following) = &*role else { return None };
-        if following.source != Source::Store || following.follower.leader_epoch() != epoch {
+        if !following.source.is_store() || following.follower.leader_epoch() != epoch {
             return None;
         }
         let result = work(&mut role);

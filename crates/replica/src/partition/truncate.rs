@@ -40,8 +40,10 @@ impl Partition {
         if self.keeps_committed(following, answer) {
             return Ok(Followed { retries_late: true, ..Followed::default() });
         }
-        let is_out_of_range = following.follower.asks(answer) && matches!(answer.verdict, Verdict::OutOfRange { .. });
-        if is_out_of_range && self.turn_to_store(following, true) {
+        if let Verdict::OutOfRange { log_start_offset } = answer.verdict
+            && following.follower.asks(answer)
+            && self.turn_to_store(following, Some(log_start_offset))
+        {
             return Ok(Followed::default());
         }
         let before = following.follower.clone();

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use chronik_log::disk::IoClass;
 use chronik_log::{ReadOutcome, ReadRequest};
-use chronik_runtime::clock::now_ms;
 use chronik_runtime::readers::on_reader_thread;
 use chronik_state::ids::{LeaderEpoch, LogId, Offset};
 use chronik_state::tier::CatchUp;
@@ -93,7 +92,7 @@ fn end(partition: &Arc<Partition>, leader_epoch: LeaderEpoch, has_failed: bool) 
 /// Returns `Ok` also if the role has changed: a new follower decides for itself.
 async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderEpoch) -> Result<Copied, Unavailable> {
     let Some((tiered, settings)) = partition.tiered().zip(partition.settings().tier) else { return Ok(Copied::All) };
-    let plan = partition.with_local(|local| tiered.log.catch_up(settings.local, local, now_ms()));
+    let plan = partition.plan_copy(&tiered.log, settings.local);
     if let Some(CatchUp::RestartAt(offset)) = plan {
         let store = worker.store.with_patience(PATIENCE);
         let producers = match tiered.log.segment_before(offset) {

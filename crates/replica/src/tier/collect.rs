@@ -125,13 +125,12 @@ impl Collector<'_> {
                         .log(log)
                         .is_some_and(|now| now.contains(segment.id)) =>
                 {
-                    self.worker.tier.cache.set_unlisted(log, unlisted[index..].iter().map(|lost| lost.id).collect());
+                    unlisted[index..].iter().for_each(|lost| self.worker.checks.suspect(log, lost.id));
                     return Err(TierError::Lost { directory, end_offset: segment.end_offset });
                 }
                 _ => {}
             }
         }
-        self.worker.tier.cache.set_unlisted(log, Vec::new());
         Ok(())
     }
 

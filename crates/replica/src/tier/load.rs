@@ -45,13 +45,23 @@ pub(super) async fn run(worker: Rc<Worker>) {
 async fn load(worker: Rc<Worker>, log: LogId, directory: Arc<str>, item: Item) {
     let loaded = item.read(&worker.store, &directory).await;
     // Retention may have deleted the segment meanwhile.
-    if worker.manager.metadata.image().tier().log(log).is_some_and(|tiered| tiered.contains(item.segment.id)) {
+    let is_live =
+        worker.manager.metadata.image().tier().log(log).is_some_and(|tiered| tiered.contains(item.segment.id));
+    // An intact index says nothing about the chunks.
+    if is_live && (item.is_chunk() || loaded.is_err()) {
         worker.tier.board.note_read(log, item.segment.end_offset, loaded.as_ref().err());
         let is_lost = match &loaded {
             Err(TierError::Store(StoreError { kind: ErrorKind::NotFound, .. })) => has_owner(&worker).await,
             loaded => matches!(loaded, Err(TierError::Damaged(_))),
         };
         worker.tier.cache.set_lost(log, item.segment.id, is_lost);
+        if loaded.is_err() {
+            // A replica may have uploaded the segment again.
+            worker.tier.cache.forget_index(log, item.segment.id);
+        }
+        if is_lost {
+            worker.checks.suspect(log, item.segment.id);
+        }
     }
     worker.tier.cache.finish(log, item, loaded.ok());
     wake_readers(&worker, [log].into());

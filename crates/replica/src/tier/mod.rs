@@ -4,6 +4,7 @@
 //! segments at a lower priority. No other thread calls the store.
 
 mod catch_up;
+mod check;
 mod collect;
 mod copies;
 mod load;

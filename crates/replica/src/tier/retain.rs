@@ -11,7 +11,6 @@ use chronik_runtime::clock::now_ms;
 use chronik_runtime::reactor::Position;
 use chronik_runtime::stores::StoreIndex;
 use chronik_runtime::turn::Turns;
-use chronik_state::ids::Offset;
 use chronik_state::tier::{Action, Change, Span, TierSettings};
 
 use super::status::TierWork;
@@ -35,7 +34,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
             // Between retention checks the files are opened only after a change.
             let tiered_offsets = (tiered.start_offset(), tiered.end_offset().min(partition.high_watermark()));
             let state = (settings, leads_in, tiered_offsets, partition.log.sealed_end_offset());
-            if is_check || before.get(&partition.id) != Some(&state) {
+            if is_check || worker.checks.found(partition.id).is_some() || before.get(&partition.id) != Some(&state) {
                 worker.tier.board.note_start(partition.id, tiered.start_offset());
                 let listed = partition.log.spans();
                 let Ok(files) =
@@ -57,10 +56,10 @@ pub(super) async fn run(worker: Rc<Worker>) {
                 if uploading.contains(&partition.id) {
                     plan_uploads(&worker, &partition, settings, &files, is_check);
                 }
+                let deleted = partition.delete_local(settings.local, &files, worker.checks.found(partition.id));
+                worker.checks.ask(partition.id, deleted.unchecked_until);
                 let last_lsn = last_lsns.entry(partition.store).or_insert(None);
-                *last_lsn = partition
-                    .delete_local(settings.local, &files, first_doubtful_offset(&worker, &partition))
-                    .max(*last_lsn);
+                *last_lsn = deleted.lsn.max(*last_lsn);
             }
             seen.insert(partition.id, state);
             turns.step().await;
@@ -117,15 +116,4 @@ async fn remove_files(worker: &Worker, store: StoreIndex, lsn: Option<Lsn>) {
     {
         worker.manager.stores.at(store).maintenance.wake();
     }
-}
-
-/// Returns the start of the first local records that the store may have lost. Only a leader lists the store, and reports that.
-fn first_doubtful_offset(worker: &Worker, partition: &Partition) -> Option<Offset> {
-    let unlisted = worker.tier.cache.unlisted_segments(partition.id);
-    if unlisted.is_empty() || partition.epoch_as_leader().is_none() {
-        return None;
-    }
-    let (tiered, start_offset) = (partition.tiered_log(), partition.log.log_start_offset());
-    let first = tiered.segments_from(start_offset).find(|segment| unlisted.contains(&segment.id))?;
-    Some(first.id.base_offset.max(start_offset))
 }

@@ -23,6 +23,8 @@ const NO_STORE: &str = "the node has no object store: set [tier] url";
 /// The kinds of work on the store that can fail.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TierWork {
+    /// The search for local records in the store, before their deletion.
+    Check,
     Upload,
     Read,
     Delete,
@@ -64,11 +66,12 @@ struct Failure {
 
 impl TierWork {
     /// All kinds of work.
-    pub const ALL: [TierWork; 3] = [TierWork::Upload, TierWork::Read, TierWork::Delete];
+    pub const ALL: [TierWork; 4] = [TierWork::Check, TierWork::Upload, TierWork::Read, TierWork::Delete];
 
     /// Returns the name in metrics and reports.
     pub fn as_str(self) -> &'static str {
         match self {
+            TierWork::Check => "check",
             TierWork::Upload => "upload",
             TierWork::Read => "read",
             TierWork::Delete => "delete",
@@ -106,6 +109,11 @@ impl Board {
         if failures.get(&key).is_some_and(|failure| failure.end_offset <= start_offset) {
             failures.remove(&key);
         }
+    }
+
+    /// Forgets the failed read of the segment that ends at `end_offset`, which is in the store again.
+    pub(super) fn note_replaced(&self, log: LogId, end_offset: Offset) {
+        self.failures.lock().retain(|key, failure| *key != (log, TierWork::Read) || failure.end_offset != end_offset);
     }
 
     /// Replaces the reason why the node deletes nothing.

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use chronik_log::disk::{IoClass, as_class};
 use chronik_runtime::task::boxed;
-use chronik_tier::segment::TierError;
+use chronik_tier::segment::{TierError, UploadBudget};
 use chronik_tier::{Store, StoreConfig};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::{Tier, TierManager, catch_up, collect, copies, load, retain, upload};
+use super::{Tier, TierManager, catch_up, check, collect, copies, load, retain, upload};
 use crate::partition::appender::{self, Appender};
 
 /// Uploads get about a tenth of a core that they share with a busy reactor.
@@ -30,7 +30,9 @@ pub(super) struct Worker {
     pub(super) tier: Arc<Tier>,
     pub(super) store: Store,
     pub(super) uploader: Client,
+    pub(super) budget: Arc<UploadBudget>,
     pub(super) upload_wanted: Notify,
+    pub(super) checks: check::Checks,
     pub(super) copies: copies::Copies,
 }
 
@@ -124,17 +126,20 @@ async fn run(
     let appender = appender::start(&manager.stores, reactor_index);
     let worker = Rc::new(Worker {
         appender,
+        budget: Arc::new(upload::budget(&manager)),
         manager,
         tier,
         store,
         uploader,
         upload_wanted: Notify::new(),
+        checks: Default::default(),
         copies: Default::default(),
     });
     let mut tasks = JoinSet::new();
     tasks.spawn_local(boxed(load::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(retain::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(upload::run(Rc::clone(&worker))));
+    tasks.spawn_local(boxed(check::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(collect::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(copies::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(catch_up::run(Rc::clone(&worker))));

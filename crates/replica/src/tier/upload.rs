@@ -16,20 +16,23 @@ use futures_util::FutureExt;
 use super::copies::claim;
 use super::status::TierWork;
 use super::thread::Worker;
-use super::work_queue::WorkQueue;
+use super::work_queue::{Ended, WorkQueue};
 use super::{TierManager, random};
 use crate::partition::Partition;
 
 const RATE: &BrokerConfig = known_broker_config("remote.log.manager.copy.max.bytes.per.second");
 
+pub(super) fn budget(manager: &Arc<TierManager>) -> UploadBudget {
+    let manager = Arc::clone(manager);
+    UploadBudget::new(manager.config.tier.cache_bytes / 2, Box::new(move || bytes_per_second(&manager)))
+}
+
 pub(super) async fn run(worker: Rc<Worker>) {
-    let manager = Arc::clone(&worker.manager);
-    let budget = UploadBudget::new(manager.config.tier.cache_bytes / 2, Box::new(move || bytes_per_second(&manager)));
-    let (budget, mut queue) = (Arc::new(budget), WorkQueue::new(worker.tier.concurrency));
+    let mut queue = WorkQueue::new(worker.tier.concurrency);
     // The failures in a row of each partition.
     let mut failures = BTreeMap::new();
     loop {
-        let attempt = |log| attempt(&worker, &budget, log, failures.get(&log).copied().unwrap_or(0)).boxed_local();
+        let attempt = |log| attempt(&worker, log, failures.get(&log).copied().unwrap_or(0)).boxed_local();
         tokio::select! {
             () = worker.upload_wanted.notified() => {
                 let due = worker.tier.board.due_logs();
@@ -48,16 +51,10 @@ pub(super) async fn run(worker: Rc<Worker>) {
     }
 }
 
-enum Ended {
-    Advanced,
-    Idle,
-    Failed,
-}
-
 /// Pauses after a failure without giving up its place in the queue, which limits the requests during an outage.
-async fn attempt(worker: &Worker, budget: &Arc<UploadBudget>, log: LogId, failures: u32) -> Ended {
+async fn attempt(worker: &Worker, log: LogId, failures: u32) -> Ended {
     let Some(partition) = worker.manager.partitions.partition(log) else { return Ended::Idle };
-    match upload_next(worker, budget, &partition).await {
+    match upload_next(worker, &partition).await {
         Ok(Outcome::Committed) => {
             worker.copies.has_uploaded.set(true);
             worker.tier.board.note(log, TierWork::Upload, None);
@@ -73,11 +70,7 @@ async fn attempt(worker: &Worker, budget: &Arc<UploadBudget>, log: LogId, failur
     }
 }
 
-async fn upload_next(
-    worker: &Worker,
-    budget: &Arc<UploadBudget>,
-    partition: &Arc<Partition>,
-) -> Result<Outcome, TierError> {
+async fn upload_next(worker: &Worker, partition: &Arc<Partition>) -> Result<Outcome, TierError> {
     // Before the log is looked at: the commit is refused if the leadership has ended since.
     let Some(leader_epoch) = partition.epoch_as_leader() else { return Ok(Outcome::NotSent) };
     let (log, image) = (partition.id, worker.manager.metadata.image());
@@ -102,8 +95,9 @@ async fn upload_next(
         id: SegmentId::new(span.base_offset, leader_epoch, random()),
         span,
         previous: partition.tiered_log().segment_before(span.base_offset).copied(),
+        replaces: None,
         now_ms: now_ms(),
-        budget: Arc::clone(budget),
+        budget: Arc::clone(&worker.budget),
         retry: retry.clone(),
     };
     let objects = names::segment(&upload.directory, upload.id);

@@ -7,6 +7,14 @@ use futures_util::StreamExt;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 
+/// The result of one step of work on a partition.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ended {
+    Advanced,
+    Idle,
+    Failed,
+}
+
 /// A partition is in the queue at most once, waiting or running.
 pub(super) struct WorkQueue<'a, T> {
     running_max: usize,

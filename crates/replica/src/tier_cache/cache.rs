@@ -1,6 +1,6 @@
 //! The cache of indexes and chunks. Readers request what it lacks, and the tiering thread loads that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::mem;
 use std::ops::Range;
 use std::sync::Arc;
@@ -26,7 +26,8 @@ const CHUNKS_MAX: usize = 512;
 /// An index has about this fraction of the size of its records.
 const INDEX_RATIO: u64 = 20_000;
 
-/// With the first and the end offset of a part of an index, or the end offset of a chunk twice.
+/// With the first and the end offset of a part of an index, or the checksum and the end offset of a chunk. The chunks of a
+/// segment that is uploaded again can have other bounds.
 type Key = (LogId, SegmentId, Offset, Offset);
 
 /// The indexes and chunks that this node has read from the object store, and the requests for more.
@@ -53,8 +54,6 @@ struct State {
     crowded: BTreeSet<LogId>,
     /// The segments whose last load has found an object missing or damaged.
     lost: BTreeSet<(LogId, SegmentId)>,
-    /// The segments that the leader's last listing has lacked, if the leader has reported a loss.
-    unlisted: BTreeMap<LogId, Vec<SegmentId>>,
 }
 
 /// A chunk of a segment, or a part of its index.
@@ -83,7 +82,6 @@ impl TierCache {
             queue: Vec::new(),
             crowded: BTreeSet::new(),
             lost: BTreeSet::new(),
-            unlisted: BTreeMap::new(),
         };
         TierCache {
             state: Mutex::new(state),
@@ -134,13 +132,8 @@ impl TierCache {
         self.state.lock().lost.contains(&(log, segment))
     }
 
-    pub(crate) fn set_unlisted(&self, log: LogId, segments: Vec<SegmentId>) {
-        let unlisted = &mut self.state.lock().unlisted;
-        _ = if segments.is_empty() { unlisted.remove(&log) } else { unlisted.insert(log, segments) };
-    }
-
-    pub(crate) fn unlisted_segments(&self, log: LogId) -> Vec<SegmentId> {
-        self.state.lock().unlisted.get(&log).cloned().unwrap_or_default()
+    pub(crate) fn forget_index(&self, log: LogId, segment: SegmentId) {
+        self.state.lock().indexes.forget((log, segment, 0, 0)..=(log, segment, Offset::MAX, Offset::MAX));
     }
 
     /// Stores the result of a load; `None` if it has failed.
@@ -171,6 +164,10 @@ impl Item {
         Item { segment: *segment, chunk: Some(*chunk), offsets: (chunk.end_offset, chunk.end_offset) }
     }
 
+    pub(crate) fn is_chunk(&self) -> bool {
+        self.chunk.is_some()
+    }
+
     pub fn end_offset(&self) -> Offset {
         self.offsets.1
     }
@@ -198,7 +195,7 @@ impl Item {
     }
 
     fn key(&self, log: LogId) -> Key {
-        (log, self.segment.id, self.offsets.0, self.offsets.1)
+        (log, self.segment.id, self.chunk.map_or(self.offsets.0, |chunk| chunk.checksum.into()), self.offsets.1)
     }
 }
 

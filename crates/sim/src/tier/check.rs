@@ -1,9 +1,13 @@
 //! The checks during a run and at its end.
 
+use std::ops::Range;
+
+use chronik_state::ids::Offset;
 use chronik_state::metadata::Image;
 
 use super::node::tiered;
 use super::replica::Entry;
+use super::store::Directory;
 use super::world::{LOG, World};
 
 fn ensure(holds: bool, failure: impl FnOnce() -> String) -> Result<(), String> {
@@ -18,15 +22,34 @@ impl World {
         self.acknowledged.extend(replica.records.range(next.min(replica.high_watermark)..replica.high_watermark));
     }
 
+    /// Notes the first of the offsets that a replica deletes although the store has lost it.
+    pub(super) fn check_deletion(&mut self, id: usize, mut offsets: Range<Offset>) {
+        let (image, own) = (self.controller.image(), tiered(&self.nodes[id].image));
+        let is_tiered = |offset: &Offset| *offset >= own.start_offset().max(tiered(image).start_offset());
+        let lost = offsets.find(|offset| is_tiered(offset) && self.is_lost(&self.nodes[id].image, *offset));
+        let is_current = image.tier().generation(LOG.topic) == self.nodes[id].image.tier().generation(LOG.topic);
+        self.unchecked_deletion = self.unchecked_deletion.or(lost.filter(|_| is_current));
+    }
+
+    /// Returns whether the store has lost an object of the segment with `offset`, and no replica has replaced it.
+    fn is_lost(&self, image: &Image, offset: Offset) -> bool {
+        let (store, log) = (&self.stores[self.store_of(image)], tiered(image));
+        let segment = log.segments_from(offset).next().filter(|segment| segment.id.base_offset <= offset);
+        let directory = image.tier().generation(LOG.topic).zip(segment.map(|segment| segment.id));
+        directory.is_some_and(|directory| store.damaged.contains(&directory) && store.read(directory).is_none())
+    }
+
     pub(super) fn check(&self) -> Result<(), String> {
         let image = self.controller.image();
         let in_store = self.read_tier(image)?;
+        let deleted = self.unchecked_deletion;
+        ensure(deleted.is_none(), || format!("a replica keeps what the store has lost: not offset {deleted:?}"))?;
         ensure(self.images.last().map(Image::tier) == Some(image.tier()), || "a snapshot is whole: it differs".into())?;
         if let Some(leader) = self.leader() {
             let replica = &self.nodes[leader].replica;
             for (offset, epoch) in self.acknowledged.range(self.deleted_until..) {
                 let is_read = match *offset < replica.start {
-                    true => in_store.binary_search(&(*offset, *epoch)).is_ok(),
+                    true => in_store.binary_search(&(*offset, *epoch)).is_ok() || self.is_lost(image, *offset),
                     false => replica.records.get(offset) == Some(epoch),
                 };
                 ensure(is_read, || format!("acknowledged records are readable: not offset {offset} on node {leader}"))?;
@@ -41,7 +64,9 @@ impl World {
         let (log, directories) = (tiered(self.controller.image()), self.stores[store].directories());
         let sealed_end = self.leader().and_then(|leader| self.files(leader).pop()).map_or(0, |file| file.end_offset);
         ensure(log.end_offset() >= sealed_end, || format!("uploads catch up: not to offset {sealed_end}"))?;
-        ensure(directories.len() == log.segment_count(), || format!("no garbage is left: {directories:?}"))
+        let generation = self.controller.image().tier().generation(LOG.topic);
+        let is_live = |(found, id): &Directory| generation == Some(*found) && log.contains(*id);
+        ensure(directories.iter().all(is_live), || format!("no garbage is left: {directories:?}"))
     }
 
     /// Returns the number of the store that `image` names.
@@ -56,7 +81,7 @@ impl World {
     pub(super) fn read_tier(&self, image: &Image) -> Result<Vec<Entry>, String> {
         let (store, generation) = (&self.stores[self.store_of(image)], image.tier().generation(LOG.topic).unwrap_or(0));
         let (log, mut entries) = (tiered(image), Vec::new());
-        for segment in log.segments_from(0) {
+        for segment in log.segments_from(0).filter(|segment| !self.is_lost(image, segment.id.base_offset)) {
             entries.extend(
                 store
                     .read((generation, segment.id))

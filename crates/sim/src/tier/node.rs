@@ -55,6 +55,7 @@ impl World {
             4..=6 => self.produce(id),
             7 => _ = self.copy_from_store(id),
             8 => _ = self.replicate(id),
+            9 if self.random.chance(20) => self.inspect(id),
             9 => self.retain(id),
             _ => self.upload(id),
         }
@@ -95,9 +96,10 @@ impl World {
     }
 
     fn copy_from_store(&mut self, id: usize) -> Option<()> {
+        let leader_start = self.nodes[leadership(&self.nodes[id].image)?.0].replica.start;
         let Node { image, replica, store, leads_in: None, .. } = &mut self.nodes[id] else { return None };
         let (log, store) = (tiered(image), Some(&self.stores[*store]).filter(|store| !store.is_down)?);
-        if let CatchUp::RestartAt(offset) = log.catch_up(LOCAL, replica.view(), 0)? {
+        if let CatchUp::RestartAt(offset) = log.catch_up(LOCAL, replica.view(), leader_start, 0)? {
             *replica = Replica::empty_at(offset);
         }
         let segment = log.segments_from(replica.end()).next()?;
@@ -111,10 +113,19 @@ impl World {
     }
 
     fn retain(&mut self, id: usize) {
-        let files = self.files(id);
-        let Node { image, replica, leads_in, .. } = &mut self.nodes[id];
-        let log = tiered(image);
-        replica.delete_before(log.local_start(LOCAL, replica.view(), &files, 0));
+        let (files, log) = (self.files(id), tiered(&self.nodes[id].image));
+        let start = self.nodes[id].replica.start;
+        let expired_until = log.local_start(LOCAL, self.nodes[id].replica.view(), &files, 0);
+        let mut found = None;
+        while let Some((segment, _)) = log.next_check(start..expired_until, found)
+            && self.find_or_replace(id, segment).is_some()
+        {
+            found = Some(segment.id);
+        }
+        let offset = expired_until.min(log.checked_until(found)).max(start);
+        self.check_deletion(id, start..offset);
+        let Node { replica, leads_in, .. } = &mut self.nodes[id];
+        replica.delete_before(offset);
         let requested = (!self.is_healed && self.random.chance(4)).then_some(replica.high_watermark - 1);
         let expired = requested.filter(|offset| *offset > log.readable_from(replica.start)).or(log.expired_until(
             TOTAL,
@@ -125,6 +136,28 @@ impl World {
         if let Some((leader_epoch, offset)) = leads_in.zip(expired) {
             self.send(Change { log: LOG, leader_epoch, action: Action::DeleteBefore(offset) });
         }
+    }
+
+    /// A read or a listing comes upon any segment.
+    fn inspect(&mut self, id: usize) {
+        let log = tiered(&self.nodes[id].image);
+        let number = self.random.below(log.segment_count().max(1) as u64) as usize;
+        log.segments_from(0).nth(number).and_then(|segment| self.find_or_replace(id, segment));
+    }
+
+    /// Returns `None` if the store has not shown the segment.
+    fn find_or_replace(&mut self, id: usize, segment: &TieredSegment) -> Option<()> {
+        let Node { image, replica, store, .. } = &self.nodes[id];
+        let directory = (image.tier().generation(LOG.topic)?, segment.id);
+        if Some(&self.stores[*store]).filter(|store| !store.is_down)?.read(directory).is_some() {
+            return Some(());
+        }
+        let span = tiered(image).replacement(segment, replica.view(), replica.high_watermark)?;
+        let entries =
+            replica.records.range(span.base_offset..span.end_offset).map(|(at, epoch)| (*at, *epoch)).collect();
+        self.claim(id)?;
+        self.note("replacements", &(id, segment.id));
+        self.request(id, Request::Replace(directory, entries)).then_some(())
     }
 
     fn upload(&mut self, id: usize) {

@@ -15,11 +15,15 @@ pub(super) const PARTS: usize = 2;
 
 pub(super) enum Request {
     Put(Directory, usize, Vec<Entry>),
+    /// The index of a replacement, which switches to all its parts at once.
+    Replace(Directory, Vec<Entry>),
     Delete(Directory),
 }
 
 #[derive(Default)]
 pub(super) struct Store {
+    /// The segments of which the store has ever lost an object.
+    pub(super) damaged: BTreeSet<Directory>,
     pub(super) owner: Option<Owner>,
     pub(super) is_down: bool,
     pub(super) is_reliable: bool,
@@ -63,9 +67,18 @@ impl Store {
         Some(parts?.concat())
     }
 
+    pub(super) fn lose(&mut self, directory: Directory, part: usize) {
+        self.objects.remove(&(directory, part));
+        self.damaged.insert(directory);
+    }
+
     fn apply(&mut self, request: Request) {
         match request {
             Request::Put(directory, part, entries) => _ = self.objects.insert((directory, part), entries),
+            Request::Replace(directory, entries) => {
+                self.objects.extend((1..PARTS).map(|part| ((directory, part), Vec::new())));
+                self.objects.insert((directory, 0), entries);
+            }
             Request::Delete(directory) => self.objects.retain(|(other, _), _| *other != directory),
         }
     }

@@ -11,7 +11,7 @@ use chronik_state::metadata::{AlterConfigs, Controller, ControllerSettings, Imag
 use chronik_state::tier::{Change, Outcome, STORE_CONFIG, is_enabled};
 
 use super::node::{Node, leadership, tiered};
-use super::store::Store;
+use super::store::{PARTS, Store};
 use crate::bank::Statistics;
 use crate::random::Random;
 
@@ -37,6 +37,8 @@ pub(super) struct World {
     /// The leader epoch of the last unclean election. A node that does not know it is not in sync, whatever records it has: it may
     /// still truncate them for an earlier leader.
     unclean_epoch: LeaderEpoch,
+    /// An offset that a replica has deleted from its disk while the store lacked it.
+    pub(super) unchecked_deletion: Option<Offset>,
     pub(super) is_healed: bool,
     pub(super) statistics: Statistics,
     pub(super) trace: Option<Vec<String>>,
@@ -56,6 +58,7 @@ impl World {
             acknowledged: BTreeMap::new(),
             deleted_until: 0,
             unclean_epoch: 0,
+            unchecked_deletion: None,
             is_healed: false,
             statistics: Statistics::default(),
             trace: is_traced.then(Vec::new),
@@ -133,8 +136,9 @@ impl World {
     }
 
     fn fault(&mut self, id: usize) {
-        match self.random.below(12) {
+        match self.random.below(14) {
             0 => self.elect(id),
+            12 | 13 => _ = self.lose_object(),
             10 | 11 => self.nodes[id].is_cut_off = self.random.chance(40),
             1 => self.nodes[id].upload = None,
             2 => self.stores[id % 2].is_down = self.random.chance(25),
@@ -147,6 +151,16 @@ impl World {
                 self.decide(&change);
             }
         }
+    }
+
+    fn lose_object(&mut self) -> Option<()> {
+        let image = self.controller.image();
+        let (log, store) = (tiered(image), self.store_of(image));
+        let segment = log.segments_from(log.end_offset() - 1 - self.random.below(16) as Offset).next()?;
+        let directory = (image.tier().generation(LOG.topic)?, segment.id);
+        self.stores[store].lose(directory, self.random.below(PARTS as u64) as usize);
+        self.note("lost objects", &directory);
+        Some(())
     }
 
     fn elect(&mut self, id: usize) {

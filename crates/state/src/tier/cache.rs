@@ -6,6 +6,7 @@
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 use crate::ids::TimestampMs;
 
@@ -145,6 +146,12 @@ impl<K: Ord + Copy, V> Cache<K, V> {
                 (entry.slot, entry.bytes) = (Slot::Failed, self.entry_bytes_min);
             }
         }
+    }
+
+    /// Drops the loaded entries among `keys`, which may be outdated.
+    pub fn forget(&mut self, keys: RangeInclusive<K>) {
+        let dropped = self.entries.extract_if(keys, |_, entry| matches!(entry.slot, Slot::Ready(_)));
+        self.bytes -= dropped.map(|(_, entry)| entry.bytes).sum::<usize>();
     }
 
     /// Drops old failures and idle entries.

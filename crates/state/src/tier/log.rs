@@ -86,9 +86,14 @@ impl TieredLog {
         self.segments.get(&offset)
     }
 
+    /// Returns the segment of an upload that is committed and not deleted.
+    pub fn segment(&self, id: SegmentId) -> Option<&TieredSegment> {
+        self.segments_from(id.base_offset).next().filter(|segment| segment.id == id)
+    }
+
     /// Returns whether this upload is committed and not deleted.
     pub fn contains(&self, id: SegmentId) -> bool {
-        self.segments_from(id.base_offset).next().is_some_and(|segment| segment.id == id)
+        self.segment(id).is_some()
     }
 
     /// Returns the leader epochs of the tiered records.

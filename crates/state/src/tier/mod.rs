@@ -10,6 +10,7 @@
 
 pub mod cache;
 mod catalog;
+mod check;
 pub mod collect;
 pub mod copies;
 mod decide;
@@ -22,6 +23,7 @@ mod tests;
 mod window;
 
 pub use catalog::{Catalog, Root, TierRecord};
+pub use check::LocalCopy;
 pub use decide::{Action, Change, Outcome};
 pub use log::{SegmentId, TieredLog, TieredSegment};
 pub use replica::{CatchUp, LocalLog, Retention, Span, next_upload};

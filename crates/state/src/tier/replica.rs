@@ -117,7 +117,7 @@ impl TieredLog {
         (offset > self.readable_from(local.start_offset)).then_some(offset)
     }
 
-    /// Returns the offset before which a replica deletes its own `files`.
+    /// Returns the offset before which a replica deletes its own `files`, once it has [checked](Self::checked_until) the store.
     pub fn local_start(
         &self,
         retention: Retention,
@@ -129,9 +129,8 @@ impl TieredLog {
         if !self.is_continued_by(local) {
             return local.start_offset;
         }
-        let uploaded = if upheld(Rule::LocalRecordsAwaitUpload) { self.end_offset() } else { Offset::MAX };
         let bytes = files.iter().map(|file| file.bytes).sum();
-        let limit = uploaded.min(local.high_watermark);
+        let limit = self.end_offset().min(local.high_watermark);
         let expired = match files.last() {
             Some(active) if retention.is_exceeded_by(active) && active.end_offset <= limit => active.end_offset,
             _ => retention.expired_until(files.iter().copied(), bytes, limit, now_ms),
@@ -149,15 +148,22 @@ impl TieredLog {
         self.segment_before(self.end_offset()).is_some_and(|last| local.end_offset <= last.id.base_offset)
     }
 
-    /// Plans the copy for a follower. Segments that local `retention` would delete at once are not copied.
-    pub fn catch_up(&self, retention: Retention, local: LocalLog<'_>, now_ms: TimestampMs) -> Option<CatchUp> {
+    /// Plans the copy for a follower. It skips the segments that local `retention` would delete at once, unless they reach beyond
+    /// `leader_start`: the leader may keep these on its disk because the store has lost them.
+    pub fn catch_up(
+        &self,
+        retention: Retention,
+        local: LocalLog<'_>,
+        leader_start: Offset,
+        now_ms: TimestampMs,
+    ) -> Option<CatchUp> {
         if local.end_offset >= self.end_offset() || self.segment_count() == 0 {
             return None;
         }
         // A timestamp in the future says nothing about the age, and must not make the follower copy all later segments.
         let undated = |span: Span| if span.newest_ms > now_ms { Span { newest_ms: 0, ..span } } else { span };
         let spans = self.segments_from(0).map(Span::of).map(undated);
-        let expired = retention.expired_until(spans, self.bytes(), Offset::MAX, now_ms);
+        let expired = retention.expired_until(spans, self.bytes(), leader_start, now_ms);
         let kept_from = expired.max(self.start_offset());
         let is_prefix = self.agrees_before(local.end_offset, local) || !upheld(Rule::CopiesContinueOneHistory);
         Some(if is_prefix && local.end_offset > kept_from { CatchUp::Continue } else { CatchUp::RestartAt(kept_from) })
@@ -170,7 +176,7 @@ impl TieredLog {
     }
 
     /// Two logs with the same epoch at an offset have the same records up to there (KIP-101).
-    fn agrees_before(&self, offset: Offset, local: LocalLog<'_>) -> bool {
+    pub(super) fn agrees_before(&self, offset: Offset, local: LocalLog<'_>) -> bool {
         local.epochs.epoch_at(offset - 1).is_some_and(|epoch| self.epochs().epoch_at(offset - 1) == Some(epoch))
     }
 }

@@ -179,5 +179,6 @@ fn a_timestamp_in_the_future_does_not_make_a_follower_copy_old_segments() {
         tiered.push(TieredSegment { id, end_offset: base_offset + 10, newest_ms, ..Default::default() }, &[]);
     }
     let local = LocalLog { start_offset: 0, end_offset: 0, high_watermark: 0, epochs: &epochs };
-    assert_eq!(tiered.catch_up(Retention { ms: Some(500), bytes: None }, local, 10_000), Some(CatchUp::RestartAt(20)));
+    let plan = |leader_start| tiered.catch_up(Retention { ms: Some(500), bytes: None }, local, leader_start, 10_000);
+    assert_eq!([30, 20, 19, 0].map(plan), [20, 20, 10, 0].map(|offset| Some(CatchUp::RestartAt(offset))));
 }

@@ -11,7 +11,7 @@ const FURTHER_PUTS_PER_SEGMENT: u64 = 2;
 /// The owner before and after the upload, and the index and the producers of the previous segment.
 const UPLOAD_GETS_PER_SEGMENT: u64 = 4;
 
-/// The cost of uploading records, and of reading all of them back once.
+/// The cost of uploading records, and of reading all of them back once. It omits the checks of the replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cost {
     /// Uploaded and stored; a whole read downloads as much.

@@ -10,6 +10,8 @@ use chronik_state::partition::producers::AbortedTransaction;
 
 /// The last byte is the version of the layout.
 const MAGIC: &[u8; 8] = b"CHRTIER\x01";
+/// Of CRC-32C, reflected.
+const CRC_POLYNOMIAL: u32 = 0x82f6_3b78;
 const ENTRY_BYTES: usize = 36;
 pub(super) const ABORTED_BYTES: usize = 24;
 
@@ -32,7 +34,7 @@ pub struct ChunkEntry {
     pub(super) position: u32,
     pub batches_bytes: u32,
     pub(super) aborted_count: u32,
-    pub(super) checksum: u32,
+    pub checksum: u32,
 }
 
 /// The unit of reading: whole batches, and the aborted transactions that overlap them.
@@ -67,6 +69,21 @@ impl Index {
             }
         }
         out.into()
+    }
+
+    /// Encodes the index of a replacement so that it has the `checksum` that the metadata has (ADR 0127).
+    ///
+    /// Readers ignore the checksum of absent producers, and take any flag but 0 for present ones. So one of these two words is free.
+    pub(super) fn encode_with_checksum(&self, checksum: u32) -> Bytes {
+        let mut bytes = Vec::from(self.encode());
+        let position = MAGIC.len() + if self.producers_checksum.is_some() { 0 } else { 4 };
+        // A changed word changes the state of the CRC by the same bits. The later bytes shift that change, which is undone here.
+        let mut change = crc32c::crc32c(&bytes) ^ checksum;
+        for _ in 0..8 * (bytes.len() - position) {
+            change = if change >> 31 == 1 { ((change ^ CRC_POLYNOMIAL) << 1) | 1 } else { change << 1 };
+        }
+        bytes[position..].iter_mut().zip(change.to_le_bytes()).for_each(|(byte, bits)| *byte ^= bits);
+        bytes.into()
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Index> {

@@ -1,6 +1,7 @@
 //! Tiered segments in the object store: their names and bytes (docs/format.md), and how they are written and read.
 
 pub mod beats;
+mod check;
 mod cost;
 mod format;
 pub mod names;
@@ -14,11 +15,12 @@ mod upload_budget;
 use chronik_log::ReadError;
 use chronik_state::tier::owner::NotOwner;
 
+pub use check::{Evidence, check};
 pub use cost::Cost;
 pub use format::{Chunk, ChunkEntry, Index};
 pub use owner::claim;
 pub use read::{read_checked, read_chunk, read_index, read_producers};
-pub use upload::{Retry, SegmentUpload, Uploaded};
+pub use upload::{Replacement, Retry, SegmentUpload, Uploaded};
 pub use upload_budget::UploadBudget;
 
 use crate::{ErrorKind, StoreError};
@@ -31,10 +33,18 @@ pub enum TierError {
     #[error("the object {0} is damaged or has an unknown version")]
     Damaged(String),
     #[error(
-        "the store has lost the segment {directory}. Restore its objects, or give up the records before offset \
-         {end_offset} with DeleteRecords. If consumers can still read them, save them now: only this leader holds back its local copy, and not beyond a restart or a move"
+        "the store has lost the segment {directory}. A replica that has all its records uploads it again. Otherwise restore \
+         its objects, or give up the records before offset {end_offset} with DeleteRecords"
     )]
     Lost { directory: String, end_offset: i64 },
+    #[error(
+        "the store has lost records of which this node may have the last copy ({loss}), and the node cannot upload them \
+         again: {reason}. It keeps its disk from offset {offset} on. If that lasts, restore the object, or save the records \
+         and give up those before offset {end_offset} with DeleteRecords"
+    )]
+    LastCopy { loss: String, reason: String, offset: i64, end_offset: i64 },
+    #[error("it has only a part of their segment")]
+    PartialCopy,
     #[error("the store did not answer in time")]
     TimedOut,
     #[error("{0}")]

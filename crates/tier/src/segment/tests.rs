@@ -49,3 +49,24 @@ fn a_window_has_the_chunks_that_overlap_it() {
         assert_eq!(Vec::from_iter(index.of_range(offsets).chunks.iter().map(|chunk| chunk.end_offset)), ends);
     }
 }
+
+#[test]
+fn a_replaced_index_has_any_checksum_and_the_same_contents() {
+    let chunk = |number: u32| ChunkEntry {
+        end_offset: number.into(),
+        max_timestamp: 7,
+        part: number,
+        position: 0,
+        batches_bytes: number * 1000,
+        aborted_count: 0,
+        checksum: !number,
+    };
+    for (count, producers_checksum) in [(1, None), (1, Some(0)), (1000, None), (1000, Some(9))] {
+        let index = Index { chunks: (0..count).map(chunk).collect(), producers_checksum };
+        for checksum in [0, 1, 0xdead_beef, u32::MAX, crc32c::crc32c(&index.encode())] {
+            let bytes = index.encode_with_checksum(checksum);
+            assert_eq!(crc32c::crc32c(&bytes), checksum);
+            assert_eq!(Index::decode(&bytes).as_ref(), Some(&index));
+        }
+    }
+}

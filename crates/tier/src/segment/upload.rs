@@ -15,7 +15,7 @@ use chronik_log::{PartitionLog, ReadError, ReadRequest};
 use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::partition::epochs::LeaderEpochs;
 use chronik_state::partition::producers::Producers;
-use chronik_state::tier::{SegmentId, Span, TieredSegment};
+use chronik_state::tier::{LocalCopy, SegmentId, Span, TieredSegment};
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
@@ -50,9 +50,26 @@ pub struct SegmentUpload {
     pub span: Span,
     /// The tiered segment that ends where this one begins.
     pub previous: Option<TieredSegment>,
+    /// `None` for the first upload of a range.
+    pub replaces: Option<Replacement>,
     pub now_ms: TimestampMs,
     pub budget: Arc<UploadBudget>,
     pub retry: Retry,
+}
+
+/// A committed segment that has lost objects. It keeps its directory and its record in the metadata.
+#[derive(Clone, Copy)]
+pub struct Replacement {
+    pub segment: TieredSegment,
+    /// The node that uploads.
+    pub node_id: i32,
+}
+
+impl Replacement {
+    /// Each node has part numbers of its own, so it overwrites neither the original nor the upload of another replica.
+    fn first_part(self) -> u32 {
+        (self.node_id.unsigned_abs() % 40_000 + 1) * 100_000
+    }
 }
 
 /// An upload whose objects the store has all confirmed.
@@ -81,6 +98,11 @@ impl SegmentUpload {
     /// Writes all objects. The reads of the local log block the calling thread.
     pub async fn run(&self, store: &Store) -> Result<Uploaded, TierError> {
         let _turn = self.budget.turn(self.span.bytes).await;
+        if let Some(replaced) = &self.replaces
+            && !self.read_local_copy().await?.is_whole(&replaced.segment)
+        {
+            return Err(TierError::PartialCopy);
+        }
         let mut writer = Writer {
             upload: self,
             store,
@@ -89,7 +111,7 @@ impl SegmentUpload {
             has_failure: Arc::default(),
             part: Vec::new(),
             memory: None,
-            part_number: 0,
+            part_number: self.replaces.map_or(0, Replacement::first_part),
             index: Index::default(),
             epochs: LeaderEpochs::default(),
             producers: self.producers_at_start(store).await?,
@@ -102,6 +124,27 @@ impl SegmentUpload {
             self.budget.pace(began, chunk.bytes()).await;
         }
         writer.finish().await
+    }
+
+    fn read_request(&self, offset: Offset) -> ReadRequest {
+        let (end_offset, now_ms) = (self.span.end_offset, self.now_ms);
+        ReadRequest { offset, max_bytes: CHUNK_BYTES, end_offset, at_least_one: true, now_ms }
+    }
+
+    async fn read_local_copy(&self) -> Result<LocalCopy, TierError> {
+        let (mut copy, mut offset) = (LocalCopy::default(), self.span.base_offset);
+        while offset < self.span.end_offset {
+            let read = self.log.read(self.read_request(offset))?;
+            if read.next_offset <= offset {
+                return Err(TierError::LogChanged);
+            }
+            let path = || self.log.id().to_string().into();
+            let bytes = read.to_vec().map_err(|source| ReadError::Io { path: path(), source })?;
+            copy.has_filler |= batches(&bytes).flatten().any(|batch| batch.record_count() == 0);
+            (copy.bytes, offset) = (copy.bytes + read.bytes as u64, read.next_offset);
+            tokio::task::yield_now().await;
+        }
+        Ok(copy)
     }
 
     async fn producers_at_start(&self, store: &Store) -> Result<Producers, TierError> {
@@ -144,10 +187,8 @@ impl Retry {
 
 impl Writer<'_> {
     async fn add_chunk(&mut self, offset: Offset) -> Result<ChunkEntry, TierError> {
-        let SegmentUpload { ref log, span, now_ms, .. } = *self.upload;
-        let request =
-            ReadRequest { offset, max_bytes: CHUNK_BYTES, end_offset: span.end_offset, at_least_one: true, now_ms };
-        let (read, aborted) = log.read_with_aborted(request)?;
+        let SegmentUpload { ref log, now_ms, .. } = *self.upload;
+        let (read, aborted) = log.read_with_aborted(self.upload.read_request(offset))?;
         if read.next_offset <= offset {
             return Err(TierError::LogChanged);
         }
@@ -196,7 +237,14 @@ impl Writer<'_> {
             self.index.producers_checksum = Some(crc32c::crc32c(&bytes));
             self.put(names::producers(&self.directory), bytes.into());
         }
-        let index = self.index.encode();
+        let index = match self.upload.replaces {
+            Some(Replacement { segment, .. }) => {
+                // Readers follow the new index at once.
+                self.join_requests().await?;
+                self.index.encode_with_checksum(segment.index_checksum)
+            }
+            None => self.index.encode(),
+        };
         let segment = TieredSegment {
             id,
             end_offset: span.end_offset,

@@ -111,6 +111,11 @@ impl Store {
         &self.shared.url
     }
 
+    /// Returns whether the objects are files, which have no checksums of their own.
+    pub fn is_directory(&self) -> bool {
+        matches!(self.shared.backend, Backend::Directory(_))
+    }
+
     /// Returns the URLs of a store in Azure as `abfss://CONTAINER@HOST/PREFIX` and as `az://CONTAINER/PREFIX`.
     pub fn azure_urls(&self) -> Option<&[String; 2]> {
         self.shared.azure.as_ref().map(|account| &account.urls)

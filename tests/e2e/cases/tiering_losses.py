@@ -1,0 +1,153 @@
+"""The store loses or damages objects whose records are still on a disk."""
+
+import shutil
+
+from harness import commands, released, transactions
+from harness.context import equal, eventually
+from harness.members import ElasticCluster
+from harness.registry import breadth, case
+from harness.store import S3, Directory
+from harness.tiering import (
+    EARLIEST_LOCAL,
+    LATEST_TIERED,
+    SEGMENT,
+    SETTINGS,
+    TieredTopic,
+    object_with,
+    problem,
+    single_node,
+    value,
+)
+
+KEEPS_ALL, KEEPS_NOTHING = {"local.retention.bytes": "-2"}, {"local.retention.bytes": "1"}
+# The node lists the store only at its start.
+RARE_LISTINGS = {"log.retention.check.interval.ms": "600000"}
+node_case = case(RARE_LISTINGS, fresh=True, only_chronik=True, timeout_s=240)
+
+
+def uploaded(cx, store, segments, replicas=None):
+    topic = TieredTopic(cx, store, KEEPS_ALL, replicas)
+    topic.write((segments + 1) * SEGMENT)
+    topic.until(LATEST_TIERED, lambda offset: offset >= topic.end - SEGMENT - 1)
+    return topic
+
+
+def index_of(part):
+    return part.rsplit("/", 1)[0] + "/index"
+
+
+def overwrite(store, key):
+    intact = store.read(key)
+    store.write(key, intact[:20] + b"bad sector" + intact[30:])
+
+
+def expire(topic):
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
+    topic.check()
+
+
+@node_case
+def a_node_uploads_again_what_its_directory_has_lost(cx):
+    store = Directory(cx)
+    node, topic = single_node(cx, store), uploaded(cx, store, 6)
+    parts = [object_with(store, number * 100 + 50) for number in range(6)]
+    equal(len(set(parts)), 6)
+    store.delete(parts[0])
+    overwrite(store, parts[1])
+    store.write(parts[2], store.read(parts[2])[:1000])
+    store.delete(index_of(parts[3]))
+    overwrite(store, index_of(parts[4]))
+    shutil.rmtree((store.path / parts[5]).parent)
+    expire(topic)
+    eventually(lambda: not problem(node, "TIER_FAILING"), "nothing fails")
+    equal(node.log_tail(1000).count("has uploaded them again"), 6)
+
+
+@node_case
+def a_node_keeps_the_last_copy_while_its_bucket_refuses_it(cx):
+    store = S3(cx)
+    node, topic = single_node(cx, store), uploaded(cx, store, 3)
+    store.delete(part := object_with(store, 150))
+    store.fail("forbidden", methods=("PUT",), path=".part")
+    topic.alter(KEEPS_NOTHING)
+    for _ in range(2):
+        eventually(lambda: part in problem(node, "TIER_FAILING"), "the status names the object", timeout_s=60)
+        assert "may have the last copy" in problem(node, "TIER_FAILING")
+        topic.until(EARLIEST_LOCAL, lambda offset: offset > 0)
+        assert topic.offset(EARLIEST_LOCAL) <= 150
+        topic.check()
+        node.stop(), node.start()
+    store.heal()
+    expire(topic)
+    eventually(lambda: not problem(node, "TIER_FAILING"), "nothing fails")
+
+
+@case(SETTINGS, nodes=3, only_chronik=True, timeout_s=300)
+def a_follower_uploads_what_the_store_and_its_leader_lack(cx):
+    store, cluster = Directory(cx), ElasticCluster(cx)
+    store.attach(*cluster.nodes)
+    cluster.start()
+    topic = uploaded(cx, store, 3, [1, 2, 3])
+    follower = cluster.nodes[2]
+    follower.stop()
+    expire(topic)
+    store.delete(object_with(store, 150))
+    follower.start()
+    topic.until_readable(150)
+    topic.check()
+
+
+@case(SETTINGS | {"transaction.state.log.num.partitions": "1"}, fresh=True, only_chronik=True, timeout_s=240)
+def a_listing_leads_to_an_upload_with_the_aborted_transactions(cx):
+    store = Directory(cx)
+    node, topic = single_node(cx, store), TieredTopic(cx, store, KEEPS_ALL)
+    writer, values = transactions.producer(cx, batch_num_messages=10), [value(number) for number in range(400)]
+    transactions.begin(writer, topic.name, *values[:150])
+    writer.abort_transaction(30)
+    transactions.begin(writer, topic.name, *values[150:])
+    writer.commit_transaction(30)
+    topic.end = 402
+    eventually(lambda: topic.seal() or topic.offset(LATEST_TIERED) > 250, "the aborted records are uploaded")
+    for segment in [(store.path / object_with(store, offset)).parent for offset in (0, 140)]:
+        segment.rename(cx.directory / segment.name)
+        eventually((segment / "index").exists, "the leader uploads the segment again", timeout_s=60)
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
+    assert transactions.read(cx, topic.name) == values[150:]
+    eventually(lambda: not problem(node, "TIER_FAILING"), "nothing fails")
+
+
+@case(SETTINGS, nodes=3, only_chronik=True, timeout_s=300)
+def a_move_takes_the_last_copy_along(cx):
+    store, cluster = S3(cx), ElasticCluster(cx)
+    store.attach(*cluster.nodes)
+    cluster.start()
+    topic = uploaded(cx, store, 4, [1])
+    store.fail("forbidden", methods=("PUT",), path=".part")
+    store.delete(object_with(store, 250))
+    topic.alter(KEEPS_NOTHING)
+    eventually(lambda: "last copy" in problem(cluster[1], "TIER_FAILING"), "the leader keeps its copy", timeout_s=60)
+    topic.until(EARLIEST_LOCAL, lambda offset: offset > 150)
+    commands.run(cx, "cluster", "move", "-t", topic.name, "-p", 0, "--to", 2)
+    assert 150 < topic.offset(EARLIEST_LOCAL) <= 250 and topic.leader() is cluster[2]
+    store.heal()
+    expire(topic)
+
+
+@breadth
+@node_case
+def a_released_node_reads_a_segment_that_was_uploaded_again(cx):
+    store, node = Directory(cx), cx.use(cx.new_broker("node"))
+    store.attach(node)
+    node.tables["cluster"] = {"max_level": released.DISKS_LEVEL}
+    node.start()
+    topic = uploaded(cx, store, 2)
+    store.delete(index_of(object_with(store, 50)))
+    store.delete(object_with(store, 150))
+    expire(topic)
+    node.stop()
+    node.binary = released.program(released.V0_13)
+    node.start()
+    assert topic.offset(EARLIEST_LOCAL) > 150
+    topic.check()
