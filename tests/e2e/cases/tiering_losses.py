@@ -91,7 +91,9 @@ def a_follower_uploads_what_the_store_and_its_leader_lack(cx):
     topic = uploaded(cx, store, 3, [1, 2, 3])
     follower = cluster.nodes[2]
     follower.stop()
-    expire(topic)
+    # Without a read, which would fill the leader's cache.
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
     store.delete(object_with(store, 150))
     follower.start()
     topic.until_readable(150)

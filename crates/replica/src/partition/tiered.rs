@@ -39,7 +39,6 @@ impl Source {
 }
 
 /// The result of local retention.
-#[derive(Default)]
 pub(crate) struct LocalDeletion {
     /// The position after which files can be removed.
     pub(crate) lsn: Option<Lsn>,
@@ -147,10 +146,10 @@ impl Partition {
         retention: Retention,
         files: &[Span],
         found: Option<SegmentId>,
-    ) -> LocalDeletion {
+    ) -> Option<LocalDeletion> {
         let role = self.role.lock();
         // The bounds of the log must not change under this decision. The next check tries again.
-        let Some(tiered) = self.tiered().filter(|_| !role.is_at_disk()) else { return LocalDeletion::default() };
+        let tiered = self.tiered().filter(|_| !role.is_at_disk())?;
         let (start_offset, expired_until) =
             self.with_local(|local| (local.start_offset, tiered.log.local_start(retention, local, files, now_ms())));
         let offset = expired_until.min(tiered.log.checked_until(found)).max(start_offset);
@@ -158,10 +157,10 @@ impl Partition {
         // On a full disk the next check tries again.
         let deleted = is_due.then(|| self.log.delete_before(offset));
         let is_refused = deleted.as_ref().is_some_and(Result::is_err);
-        LocalDeletion {
+        Some(LocalDeletion {
             lsn: deleted.and_then(Result::ok).inspect(|_| self.note_log_start()),
             unchecked_until: (offset < expired_until && !is_refused).then_some(expired_until),
-        }
+        })
     }
 
     /// Returns the offset up to which a follower adopts the start of its leader's disk.

@@ -56,10 +56,12 @@ pub(super) async fn run(worker: Rc<Worker>) {
                 if uploading.contains(&partition.id) {
                     plan_uploads(&worker, &partition, settings, &files, is_check);
                 }
-                let deleted = partition.delete_local(settings.local, &files, worker.checks.found(partition.id));
-                worker.checks.ask(partition.id, deleted.unchecked_until);
-                let last_lsn = last_lsns.entry(partition.store).or_insert(None);
-                *last_lsn = deleted.lsn.max(*last_lsn);
+                if let Some(deleted) = partition.delete_local(settings.local, &files, worker.checks.found(partition.id))
+                {
+                    worker.checks.on_deletion(partition.id, deleted.unchecked_until);
+                    let last_lsn = last_lsns.entry(partition.store).or_insert(None);
+                    *last_lsn = deleted.lsn.max(*last_lsn);
+                }
             }
             seen.insert(partition.id, state);
             turns.step().await;

@@ -7,7 +7,8 @@ use chronik_state::metadata::Image;
 use chronik_state::partition::epochs::LeaderEpochs;
 use chronik_state::tier::collect::{is_dead_segment, is_dead_topic};
 use chronik_state::tier::{
-    Action, CatchUp, Change, Outcome, Retention, SegmentId, Span, TieredLog, TieredSegment, next_upload, owner,
+    Action, CatchUp, Change, Outcome, PendingChecks, Retention, SegmentId, Span, TieredLog, TieredSegment, next_upload,
+    owner,
 };
 
 use super::replica::{Entry, Replica};
@@ -116,13 +117,15 @@ impl World {
         let (files, log) = (self.files(id), tiered(&self.nodes[id].image));
         let start = self.nodes[id].replica.start;
         let expired_until = log.local_start(LOCAL, self.nodes[id].replica.view(), &files, 0);
-        let mut found = None;
-        while let Some((segment, _)) = log.next_check(start..expired_until, found)
-            && self.find_or_replace(id, segment).is_some()
-        {
-            found = Some(segment.id);
+        let mut pending = PendingChecks::default();
+        pending.on_deletion(Some(expired_until));
+        while let Some(check) = pending.next(&log, self.nodes[id].replica.view(), 0) {
+            match self.find_or_replace(id, &check.segment) {
+                Some(()) => pending.on_found(&check),
+                None => pending.on_last_copy(&check, &log, 1),
+            }
         }
-        let offset = expired_until.min(log.checked_until(found)).max(start);
+        let offset = expired_until.min(log.checked_until(pending.found())).max(start);
         self.check_deletion(id, start..offset);
         let Node { replica, leads_in, .. } = &mut self.nodes[id];
         replica.delete_before(offset);
