@@ -370,7 +370,16 @@ def a_later_point_moves_no_group_whose_output_may_be_missing(cx):
     eventually(lambda: journal.backups.run("restore", source, "--prefix", "copy.", "--dry-run", code=None).code == 0, "the journal goes on", timeout_s=60)
     journal.backups("restore", source, "--prefix", "copy.")
     equal(topic_values(cx, "copy.source"), ["one", "two", "three"])
-    equal([found.offset for found in cx.consumer(group_id="copy.job").committed([TopicPartition("copy.source", 0)], 30)], [1])
+    # A restore meets damaged records only after it has created its topic.
+    chunks = {key: data for key in journal.store.keys("backups/") if b"three" in (data := journal.store.read(key))}
+    for key, data in chunks.items():
+        journal.store.write(key, data.replace(b"three", b"wrong"))
+    assert "stay closed" in journal.backups.run("restore", source, "--prefix", "again.", code=None).error
+    for key, data in chunks.items():
+        journal.store.write(key, data)
+    assert "continuing the interrupted restore" in journal.backups.run("restore", source, "--prefix", "again.").error
+    for prefix in "copy.", "again.":
+        equal([found.offset for found in cx.consumer(group_id=f"{prefix}job").committed([TopicPartition(f"{prefix}source", 0)], 30)], [1], prefix)
 
 
 @breadth

@@ -117,6 +117,12 @@ pub(super) async fn make(
         let mut point = load(number).await?;
         if point.is_begun {
             observer.remark("note: continuing the interrupted restore, up to the point that it had chosen");
+            // The first run has passed this exact point.
+            let exact = chain.read(number).await?.entry.head.choose(options.newest).filter(|exact| *exact < number);
+            if let Some(exact) = exact {
+                let exact = load(exact).await?;
+                keep_exact_offsets(&exact, &mut point, options, observer);
+            }
             let went_back = point.label.ends_with(INCOMPLETE_MARK);
             let place = Place { point_number: number, number, went_back, live: None, sources };
             Box::pin(check_again(repository, place, &mut point, options, observer)).await?;
@@ -160,13 +166,8 @@ pub(super) async fn make(
             let is_whole = is_complete && !has_markers && may_pass_exact;
             has_later_records = has_more && !is_whole;
             precedes_deletion |= is_last;
-            let later = (&mut newest.manifest, &newest.tail);
-            if has_changes
-                && is_whole
-                && !is_deleted
-                && later::keep_exact_offsets(&options.transfer.topics, &point.manifest, later)
-            {
-                observer.remark("note: consumer groups get their offsets of the last exact point, because other topics have had transactions since");
+            if has_changes && is_whole && !is_deleted {
+                keep_exact_offsets(&point, &mut newest, options, observer);
             }
             if is_deleted || (has_changes && is_whole) {
                 (point, number) = (newest, newest_number);
@@ -259,6 +260,12 @@ pub(super) async fn make(
     match Box::pin(expired_points::check_base(repository, (base, after), options)).await? {
         true => Ok(Choice::Base(base.id.clone())),
         false => Ok(Choice::Backups),
+    }
+}
+
+fn keep_exact_offsets(exact: &ChosenPoint, later: &mut ChosenPoint, options: &RestoreOptions, observer: &dyn Observer) {
+    if later::keep_exact_offsets(&options.transfer.topics, &exact.manifest, (&mut later.manifest, &later.tail)) {
+        observer.remark("note: consumer groups get their offsets of the last exact point, because other topics have had transactions since");
     }
 }
 
