@@ -38,6 +38,20 @@ def staging_leaves_an_idle_journal_alone(cx):
     equal((journal.head()["seals"], restored_values(cx, journal, "orders")), ([], ["real"]))
 
 
+@case(fresh=True, only_chronik=True)
+def staging_restores_a_source_without_topics_once(cx):
+    journal = Journal(cx, Directory(cx)).start()
+    commands.run(cx, "quota", "set", "--user", "leaver", "consumer_byte_rate=100000")
+    journal.wait()
+    staging = journal.attach(cx.new_broker("staging"))
+    staging.tables["backup"] = {"restore_from": staging.tables.pop("tier")["url"]}
+    switch_to(cx, staging).start()
+    equal(len(commands.document(cx, "quota", "list")), 1)
+    commands.run(cx, "quota", "delete", "--user", "leaver")
+    staging.stop(), staging.start()
+    equal(commands.document(cx, "quota", "list"), [], "the quotas after a restart")
+
+
 @breadth
 @case(fresh=True, only_chronik=True)
 def a_stopped_cluster_disputes_the_takeover(cx):
