@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use chronik_client::links::SavedRecord;
 use chronik_client::{Cluster, Metadata, OffsetQuery};
 use chronik_operations::acls::{known_acl, read_stored};
 use chronik_operations::configs::TOPIC;
@@ -10,38 +11,67 @@ use chronik_tier::backup::{Contents, Topic};
 
 use crate::point::{id_of, parse_id};
 use crate::schemas::is_registry;
-use crate::{access, configs};
+use crate::{access, configs, server_state};
 
-/// Returns the parts of `--include` of which the cluster lacks something.
-pub(super) async fn parts(cluster: &Cluster, metadata: &Metadata, saved: &Contents) -> Vec<&'static str> {
-    let lacks_users = !saved.users.is_empty()
-        && access::missing_users(cluster, &saved.users).await.is_ok_and(|users| !users.is_empty());
-    let lacks_acls = !saved.acls.is_empty()
-        && read_stored(cluster).await.is_ok_and(|(live, _)| {
-            let live = BTreeSet::from_iter(live.iter().filter_map(known_acl));
-            saved.acls.iter().filter_map(known_acl).any(|acl| !live.contains(&acl))
-        });
-    let lacks_quotas = !saved.quotas.is_empty()
-        && read_quotas(cluster).await.is_ok_and(|live| {
-            let live = BTreeSet::from_iter(live.into_iter().map(|quota| quota.entity));
-            saved.quotas.iter().any(|quota| !live.contains(&quota.entity))
-        });
-    let lacks_settings = !saved.settings.is_empty()
-        && configs::missing_settings(cluster, &saved.settings, &|_| ()).await.is_ok_and(|missing| !missing.is_empty());
+/// The parts of `--include`, compared with a saved point.
+#[derive(Default)]
+pub(super) struct Parts {
+    /// The cluster lacks something of these.
+    pub(super) incomplete: Vec<&'static str>,
+    /// The cluster has not shown these.
+    pub(super) unexamined: Vec<&'static str>,
+    /// The names of the saved tables that the cluster lacks.
+    pub(super) tables: Vec<String>,
+}
+
+impl Parts {
+    fn note<E>(&mut self, part: &'static str, is_incomplete: Result<bool, E>) {
+        match is_incomplete {
+            Ok(is_incomplete) => self.incomplete.extend(is_incomplete.then_some(part)),
+            Err(_) => self.unexamined.push(part),
+        }
+    }
+}
+
+pub(super) async fn parts(cluster: &Cluster, metadata: &Metadata, saved: &Contents) -> Parts {
+    let mut parts = Parts::default();
+    if !saved.users.is_empty() {
+        parts.note("users", access::missing_users(cluster, &saved.users).await.map(|users| !users.is_empty()));
+    }
+    if !saved.acls.is_empty() {
+        let live = read_stored(cluster).await.map(|(live, _)| BTreeSet::from_iter(live.iter().filter_map(known_acl)));
+        parts.note("acls", live.map(|live| saved.acls.iter().filter_map(known_acl).any(|acl| !live.contains(&acl))));
+    }
+    if !saved.quotas.is_empty() {
+        let live =
+            read_quotas(cluster).await.map(|live| BTreeSet::from_iter(live.into_iter().map(|quota| quota.entity)));
+        parts.note("quotas", live.map(|live| saved.quotas.iter().any(|quota| !live.contains(&quota.entity))));
+    }
+    if !saved.settings.is_empty() {
+        let missing = configs::missing_settings(cluster, &saved.settings, &|_| ()).await;
+        parts.note("settings", missing.map(|missing| !missing.is_empty()));
+    }
     let lacks_schemas = match saved.topics.iter().find(|topic| is_registry(topic)) {
         Some(registry) if metadata.topics.contains_key(&registry.name) => {
             !not_restored(cluster, metadata, std::slice::from_ref(registry)).await.is_empty()
         }
         registry => registry.is_some(),
     };
-    let parts = [
-        ("users", lacks_users),
-        ("acls", lacks_acls),
-        ("quotas", lacks_quotas),
-        ("settings", lacks_settings),
-        ("schemas", lacks_schemas),
-    ];
-    parts.into_iter().filter_map(|(part, is_missing)| is_missing.then_some(part)).collect()
+    parts.incomplete.extend(lacks_schemas.then_some("schemas"));
+    let tables = saved.state.records.iter().filter(|record| record.kind == SavedRecord::TABLE);
+    parts.tables.extend(tables.map(|record| record.topic.clone()));
+    if !parts.tables.is_empty() {
+        match server_state::ask(cluster, 0, &[]).await {
+            Ok(Some(live)) => parts.tables.retain(|name| {
+                !live.records.iter().any(|record| record.kind == SavedRecord::TABLE && record.topic == *name)
+            }),
+            _ => {
+                parts.tables.clear();
+                parts.unexamined.push("tables");
+            }
+        }
+    }
+    parts
 }
 
 /// Returns the names of the `saved` topics whose namesakes in the cluster are neither they nor restored from them.

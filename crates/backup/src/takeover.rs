@@ -84,7 +84,8 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
     };
     // A takeover also ends a damaged journal.
     let saved = if matches!(saved, Err(Error::BrokenJournal { .. })) { Contents::default() } else { saved? };
-    let (parts, mut saved) = (left_behind::parts(cluster, &metadata, &saved).await, saved.topics);
+    let parts = left_behind::parts(cluster, &metadata, &saved).await;
+    let (tables_url, mut saved) = (saved.state.tables_url, saved.topics);
     saved.retain(|topic| !is_registry(topic));
     let namesakes = Vec::from_iter(saved.extract_if(.., |topic| metadata.topics.contains_key(&topic.name)));
     let others = left_behind::not_restored(cluster, &metadata, &namesakes).await;
@@ -111,8 +112,21 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
         }
         observer.remark(&format!("warning: {found}, and {lacks}. Restore them by name before their points expire"));
     }
-    if !parts.is_empty() {
-        let (parts, until) = (parts.join(","), rfc3339(head.newest_ms));
+    if !parts.tables.is_empty() && !tables_url.is_empty() {
+        let tables = listed("table", &Vec::from_iter(parts.tables.iter().map(String::as_str)));
+        observer.remark(&harmless(&format!(
+            "warning: {found}, and this cluster lacks its {tables}. The files stay in {tables_url}, but no catalog lists them. Only \
+             a restore of all topics, without names and with `--include tables`, brings back the table of a deleted topic"
+        )));
+    }
+    if !parts.unexamined.is_empty() {
+        let parts = parts.unexamined.join(", ");
+        observer.remark(&format!(
+            "warning: {found}. Not compared with this cluster, which has not shown them: its {parts}"
+        ));
+    }
+    if !parts.incomplete.is_empty() {
+        let (parts, until) = (parts.incomplete.join(","), rfc3339(head.newest_ms));
         observer.remark(&format!(
             "warning: {found}, and this cluster lacks some of its {parts}. A restore of named topics leaves them out. To get them \
              before their points expire, restore any small topic with --prefix, `--until {until}` and `--include {parts} --allow-wider-access`"

@@ -2,7 +2,7 @@
 
 import re
 
-from harness import acls, commands
+from harness import acls, commands, tables
 from harness.backups import Backups, destroy, run_as
 from harness.commands import INCOMPLETE, REFUSED
 from harness.configs import config_values
@@ -179,12 +179,16 @@ def a_takeover_names_what_was_not_restored(cx):
     commands.run(cx, "quota", "set", "--user", "reader", "consumer_byte_rate=100000")
     commands.run(cx, "setting", "set", "--broker", cx.broker.node_id, "message.max.bytes=5000000")
     produce_lines(cx, cx.topic(name="pay"), "paid")
+    produce_lines(cx, cx.topic(name="kept", configs={"chronik.table": "append", "chronik.table.interval.ms": "50"}), "row")
+    tables.until(cx.broker, "kept", rows=1)
+    commands.run(cx, "topic", "delete", "kept", "--yes")
     earlier = journal.wait()
     produce_lines(cx, "pay", "later")
     journal.wait()
     destroy(cx, journal.nodes)
     journal.start().backups.run("restore", "pay", "--until", earlier)
     warning = journal.backups.run("take-over", "--yes", "-b", cx.bootstrap).error
+    assert "lacks its table `kept`" in warning, warning
     point = re.search("later records of topic `pay`.*`(--until .*)`", warning)[1]
     journal.backups.run("restore", "pay", "--prefix", "later.", *point.split())
     equal(topic_values(cx, "later.pay"), ["paid", "later"])
