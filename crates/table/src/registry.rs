@@ -65,8 +65,8 @@ impl Registry {
             None => {}
             Some(_) => {
                 return Err(Trouble::Wait(format!(
-                    "the link of these records does not copy the schema registry, so ID {id} may name another schema here than \
-                     at their source. If both are equal, as after `schema import`, name its subject with its context in chronik.table.subjects, as \
+                    "the link of these records does not copy the schema registry of their producers, so ID {id} may name another \
+                     schema here. If both are equal, as after `schema import`, name its subject with its context in chronik.table.subjects, as \
                      `:.:SUBJECT`. Otherwise switch the table off"
                 )));
             }

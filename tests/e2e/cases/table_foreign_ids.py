@@ -84,3 +84,21 @@ def a_restored_copy_of_such_a_mirror_gets_no_table(cx):
     assert "`copy.orders`" in line and "copy.plain" not in line, line
     tables.until(west.broker, "copy.plain", state="running", rows=1)
     assert "chronik.table" not in commands.document(west, "topic", "describe", "copy.orders")[0]["configs"]
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def the_table_waits_after_the_source_has_replaced_its_registry(cx):
+    east, west = linked(cx)
+    registry = Registry(east.broker)
+    first = registry.register("orders-value", COUNTS, schemaType="JSON")
+    produce_all(east.producer(), east.topic(name="orders"), [(None, framed(first, b'{"count":1}'))])
+    wait_until_equal(east, west, "orders")
+    tables.configure(west.broker, "orders", {"chronik.table": "append", "chronik.table.interval.ms": "50"})
+    tables.until(west.broker, "orders", state="running", rows=1)
+    commands.run(east, "topic", "delete", "__schemas", "--yes")
+    equal(registry.register("orders-value", COUNTS.replace("count", "price"), schemaType="JSON"), first)
+    # The round that creates this mirror has seen the new registry.
+    east.topic(name="later")
+    west.wait_for_state("later", "COPYING")
+    produce_all(east.producer(), "orders", [(None, framed(first, b'{"price":1}'))])
+    assert "may name another schema" in tables.until(west.broker, "orders", state="waiting", rows=1)["reason"]

@@ -46,6 +46,8 @@ struct Mirror {
     was_compacted: bool,
     #[prost(bool, tag = "8")]
     source_has_registry_copy: bool,
+    #[prost(bool, tag = "9")]
+    has_foreign_ids: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -129,7 +131,7 @@ impl TryFrom<Link> for LinkRecord {
 
 impl From<&state::Mirror> for Mirror {
     fn from(
-        &state::Mirror { ref source, phase, since_ms, was_compacted, source_has_registry_copy }: &state::Mirror,
+        &state::Mirror { ref source, phase, since_ms, was_compacted, source_has_registry_copy, has_foreign_ids }: &state::Mirror,
     ) -> Self {
         let state::Source { link, cluster_id, topic, topic_id } = source.clone();
         Mirror {
@@ -141,6 +143,7 @@ impl From<&state::Mirror> for Mirror {
             since_ms,
             was_compacted,
             source_has_registry_copy,
+            has_foreign_ids,
         }
     }
 }
@@ -156,6 +159,7 @@ impl TryFrom<Mirror> for state::Mirror {
             since_ms: mirror.since_ms,
             was_compacted: mirror.was_compacted,
             source_has_registry_copy: mirror.source_has_registry_copy,
+            has_foreign_ids: mirror.has_foreign_ids,
         })
     }
 }
@@ -262,6 +266,7 @@ mod tests {
                 since_ms: 9,
                 was_compacted: true,
                 source_has_registry_copy: true,
+                has_foreign_ids: true,
             })
         };
         records.extend(state::Phase::ALL.map(|phase| LinkRecord::Mirror { topic, mirror: mirror(phase) }));

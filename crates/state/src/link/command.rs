@@ -179,6 +179,7 @@ impl Controller {
                         since_ms,
                         was_compacted: false,
                         source_has_registry_copy: false,
+                        has_foreign_ids: false,
                     },
                 )
             }
@@ -225,6 +226,7 @@ impl Controller {
             since_ms,
             was_compacted: false,
             source_has_registry_copy: false,
+            has_foreign_ids: false,
         };
         // A new leader may have records that the comparison has not listed.
         let compared = match &reversal.kept {

@@ -33,6 +33,8 @@ pub struct Mirror {
     pub was_compacted: bool,
     /// Its source was opened from this cluster, and has a copy of this cluster's schema registry.
     pub source_has_registry_copy: bool,
+    /// Its source may have records whose schema IDs are not those of the copied registry.
+    pub has_foreign_ids: bool,
 }
 
 /// The stage in the life of a mirror.

@@ -1,6 +1,9 @@
 //! The schemas of a mirror. The copy of a schema registry keeps the names of the source, and a mirror may have a prefix.
 
 use super::mirror::Mirror;
+use super::topics::SourceTopic;
+use super::{MIRROR_CONFIG, ORIGIN_CONFIG};
+use crate::backup::RESTORE_CONFIG;
 use crate::metadata::Image;
 use crate::metadata::schemas::SCHEMAS_TOPIC;
 
@@ -24,8 +27,24 @@ impl Image {
     /// A node trusts two registries to agree only if one is or was a copy of the other. Once that is opened, its new IDs follow a gap.
     pub fn has_foreign_schema_ids(&self, topic: &str) -> bool {
         let registry = self.mirror_named(SCHEMAS_TOPIC).map(|registry| &registry.source.cluster_id);
-        self.mirror_named(topic)
-            .is_some_and(|mirror| registry != Some(&mirror.source.cluster_id) && !mirror.source_has_registry_copy)
+        self.mirror_named(topic).is_some_and(|mirror| {
+            mirror.has_foreign_ids || (registry != Some(&mirror.source.cluster_id) && !mirror.source_has_registry_copy)
+        })
+    }
+
+    /// Returns whether the source has another registry than the one that `link` has copied. A restored one counts as the same.
+    pub(super) fn has_replaced_registry(&self, link: &str, registry: &SourceTopic) -> bool {
+        let copy = self.mirror_named(SCHEMAS_TOPIC).filter(|copy| copy.source.link == link && !copy.phase.is_open());
+        copy.is_some_and(|copy| !copy.source.accepts_id(registry.id.0)) && !registry.own.contains_key(RESTORE_CONFIG)
+    }
+
+    /// Returns whether a source has opened `topic` from a cluster of whose registry its own `registry` is no copy.
+    ///
+    /// A closed mirror does not show its source, and counts as a copy. So does the original of this cluster's registry.
+    pub(super) fn has_third_registry(&self, topic: &SourceTopic, registry: &SourceTopic) -> bool {
+        let is_copy =
+            |origin| registry.own.contains_key(MIRROR_CONFIG) || registry.own.get(ORIGIN_CONFIG) == Some(origin);
+        topic.own.get(ORIGIN_CONFIG).is_some_and(|origin| !is_copy(origin) && self.cluster_id() != Some(origin))
     }
 
     /// Returns the link that may still bring schemas for the records of a topic. It copies the registry and the topic independently,

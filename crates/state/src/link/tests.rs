@@ -90,6 +90,32 @@ fn assert_refused<T: core::fmt::Debug>(result: Result<T, MetadataError>, text: &
 }
 
 #[test]
+fn the_ids_of_a_topic_from_a_third_cluster_are_foreign_unless_its_registry_came_along() {
+    for (own, of_registry, is_foreign) in [
+        ("", "", false),
+        ("chronik.mirror.origin=south", "", true),
+        ("chronik.mirror.origin=south", "chronik.mirror.origin=north", true),
+        ("chronik.mirror.origin=south", "chronik.mirror.origin=south", false),
+        ("chronik.mirror.origin=south", "chronik.mirror.link=from-south", false),
+    ] {
+        let topic = |name: &str, own| SourceTopic {
+            name: name.into(),
+            id: TopicId([name.len() as u8; 16]),
+            is_internal: name != "t",
+            partitions: 1,
+            own: configs(own),
+            ..SourceTopic::default()
+        };
+        let topics = vec![topic("t", own), topic("__schemas", of_registry)];
+        let source = SourceCluster { cluster_id: "east".into(), topics, ..SourceCluster::default() };
+        let mut controller = cluster(LEVEL);
+        let records = controller.sync_topics("east", &selection("*", ""), &source, &mut || MIRROR, (0, 1)).records;
+        apply(&mut controller, &records);
+        assert_eq!(controller.image().links().mirror(MIRROR).unwrap().has_foreign_ids, is_foreign, "{of_registry}");
+    }
+}
+
+#[test]
 fn patterns_choose_topics() {
     for (topics, exclude, name, is_included) in [
         ("*", "", "orders", true),

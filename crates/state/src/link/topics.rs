@@ -141,6 +141,13 @@ impl Controller {
         let has_registry_copy = by_name.get(SCHEMAS_TOPIC).is_some_and(|registry| {
             registry.is_opened_from(image) || (has_original && registry.own.contains_key(MIRROR_CONFIG))
         });
+        let has_foreign_ids = |topic: &SourceTopic| {
+            let registry = by_name.get(SCHEMAS_TOPIC).filter(|_| !is_refused && !topic.is_internal);
+            registry.is_some_and(|registry| {
+                (image.has_replaced_registry(link, registry) && !waiting.contains_key(SCHEMAS_TOPIC))
+                    || image.has_third_registry(topic, registry)
+            })
+        };
         for (topic, mirror) in image.mirrors_of(link) {
             let found = by_name.get(&*mirror.source.topic);
             // A link that reaches this cluster finds the mirror itself, which `link resync` must not take for a source.
@@ -162,9 +169,14 @@ impl Controller {
                     }
                 }),
                 Some(found) if mirror.source.accepts_id(found.id.0) || !upheld(Rule::MirrorsKeepTheirSource) => {
-                    if has_registry_copy && found.is_opened_from(image) && !mirror.source_has_registry_copy {
-                        let mirror = Some(Mirror { source_has_registry_copy: true, ..mirror.clone() });
-                        round.take(alloc::vec![Record::Link(LinkRecord::Mirror { topic: topic.id, mirror })]);
+                    let mut next = mirror.clone();
+                    next.source_has_registry_copy |= has_registry_copy && found.is_opened_from(image);
+                    next.has_foreign_ids |= has_foreign_ids(found);
+                    if next != *mirror {
+                        round.take(alloc::vec![Record::Link(LinkRecord::Mirror {
+                            topic: topic.id,
+                            mirror: Some(next)
+                        })]);
                     }
                     let follows = mirror.phase.copies().then(|| round.follow(topic, found, next_offset));
                     follows.and_then(Result::err).map(refused)
@@ -174,7 +186,7 @@ impl Controller {
             };
             findings.extend(finding.map(|finding| (topic.name.to_string(), finding)));
         }
-        findings.extend(waiting);
+        findings.extend(waiting.clone());
         // On the way back both topics have been opened from each other. The last promotion has closed the former source.
         for (id, mirror) in
             image.links().mirrors().filter(|(_, mirror)| mirror.source.link == link && mirror.phase.is_open())
@@ -205,6 +217,7 @@ impl Controller {
                 since_ms: now_ms,
                 was_compacted: false,
                 source_has_registry_copy: false,
+                has_foreign_ids: has_foreign_ids(topic),
             };
             let finding = match image.topic(&name) {
                 _ if topic.is_opened_from(image) => Some(Finding::Reversible),

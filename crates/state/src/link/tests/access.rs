@@ -39,7 +39,14 @@ fn set_mirror(site: &mut Controller, name: &str, (from, topic): (&str, &str), ph
     records.push(config_record(name, MIRROR_CONFIG, (!phase.is_open()).then_some(from)));
     records.push(Record::Link(LinkRecord::Mirror {
         topic: id,
-        mirror: Some(Mirror { source, phase, since_ms: 1, was_compacted: false, source_has_registry_copy: false }),
+        mirror: Some(Mirror {
+            source,
+            phase,
+            since_ms: 1,
+            was_compacted: false,
+            source_has_registry_copy: false,
+            has_foreign_ids: false,
+        }),
     }));
     apply(site, &records);
 }
