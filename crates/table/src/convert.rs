@@ -163,7 +163,8 @@ impl Converter {
         let is_copy = self.histories[partition].is_copied(batch.leader_epoch());
         let may_be_compacted = !batch.is_marker_filler();
         let gaps_are_removals = (self.is_compacted || !is_copy) && may_be_compacted;
-        let gaps_were_removals = self.was_compacted && may_be_compacted;
+        // A topic may have been compacted for a time while its table was off, and have been restored since.
+        let gaps_were_removals = (self.was_compacted || self.was_off) && may_be_compacted;
         let pass_compacted = |converter: &mut Converter, compacted: Range<Offset>| {
             if !compacted.is_empty() && gaps_are_removals {
                 converter.pass_removed(partition, compacted.end, high_watermark);

@@ -1,10 +1,12 @@
 """The table of a mirror tells the gaps of markers from those of compaction."""
 
 from harness import commands, tables, transactions
+from harness.backups import Backups
 from harness.context import equal, eventually
 from harness.links import linked, wait_until_equal
 from harness.records import produce_all
 from harness.registry import case
+from harness.store import Directory
 
 
 def compacted_with_table(cx, mode="append"):
@@ -60,3 +62,26 @@ def an_upsert_table_that_was_off_stops_at_a_gap(cx):
     until_compacted(west, 2)
     tables.configure(west.broker, "orders", {"chronik.table": "upsert"})
     assert "no longer has all records" in tables.until(west.broker, "orders", state="stopped")["reason"]
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def so_does_the_table_of_a_topic_that_was_restored_after_its_compaction(cx):
+    topic = cx.topic(configs={"cleanup.policy": "compact", "chronik.table": "upsert", "chronik.table.interval.ms": "50"})
+    tables.send(cx, topic, [("first", "{}")])
+    tables.until(cx.broker, topic, state="running", rows=1)
+    tables.switch_off(cx.broker, topic)
+    for _ in range(2):
+        tables.send(cx, topic, [("key", "{}")])
+
+    def is_compacted():
+        commands.run(cx, "compact", "-d", cx.broker.data_dir, bootstrap=False)
+        return len(transactions.read(cx, topic)) == 2
+
+    eventually(is_compacted, "the topic is compacted")
+    commands.run(cx, "topic", "set", topic, "cleanup.policy=delete")
+    backups = Backups(cx, Directory(cx))
+    backups("create")
+    commands.run(cx, "topic", "delete", topic, "--yes")
+    backups("restore", topic)
+    tables.configure(cx.broker, topic, {"chronik.table": "upsert"})
+    assert "no longer has all records" in tables.until(cx.broker, topic, state="stopped")["reason"]
