@@ -196,7 +196,8 @@ pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
     }
     reporter.limits.share_partitions.held_dead_letters().iter().for_each(|line| examination.held_dead_letters(line));
     reporter.limits.share_partitions.deleted_jobs().iter().for_each(|line| examination.deleted_jobs(line));
-    image.table_troubles().iter().for_each(|line| examination.table_trouble(line));
+    let table_troubles = image.table_troubles_on(reporter.config.node_id, |url| reporter.config.tables.is_elsewhere(url));
+    table_troubles.iter().for_each(|line| examination.table_trouble(line));
     for limit in reporter.limits.reached() {
         examination.limit_reached(reporter.config.node_id, limit);
     }

@@ -25,7 +25,7 @@ from harness.schema_registry import Registry, framed
 from harness.status import wait_for_problem
 from harness.store import S3, Directory
 from harness.table_readers import Readers
-from harness.tables import PLACEHOLDER, WAIT_S, body, configure, rebuild, resume, send, switch_off
+from harness.tables import PLACEHOLDER, WAIT_S, body, configure, rebuild, resume, send, switch_off, table_problems
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 400}
 INTERVAL = "chronik.table.interval.ms"
@@ -1129,12 +1129,6 @@ def a_table_with_rows_misses_the_deleted_offsets_of_a_new_topic(cx):
     tables.until(node, topic, state="stopped")
     resume(node, topic)
     equal(tables.until(node, topic, rows=2)["missed_offsets"], 2)
-
-
-def table_problems(cx):
-    """Returns the lines of `cluster status` about tables."""
-    problems = commands.document(cx, "cluster", "status", code=None)["problems"]
-    return [line for problem in problems if problem["code"] == "INCOMPLETE_TABLES" for line in problem["examples"]]
 
 
 def grow(cx, topic, count):

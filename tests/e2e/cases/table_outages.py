@@ -7,7 +7,7 @@ from harness.node_log import wait_for_log
 from harness.registry import breadth, case
 from harness.store import S3, Directory
 from harness.table_readers import Readers
-from harness.tables import WAIT_S, send
+from harness.tables import WAIT_S, send, table_problems
 
 APPEND = {"chronik.table": "append", "chronik.table.interval.ms": "50"}
 own_node = case(fresh=True, only_chronik=True, timeout_s=300)
@@ -133,3 +133,24 @@ def a_deletion_of_many_topics_waits_while_their_tables_take_turns(cx):
     cx.admin().delete_topics(topics)[topics[0]].result(WAIT_S)
     for topic in topics:
         tables.until(node, topic, state="off", rows=7, missed_offsets=0)
+
+
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def the_status_names_a_node_with_another_url(cx):
+    cluster, places = cx.new_cluster(), [cx.directory.resolve() / name for name in ("lake", "lake2")]
+    for place in places:
+        place.mkdir(parents=True)
+    for node in cluster.nodes:
+        node.tables["tables"] = {"url": f"file://{places[0]}"}
+    cluster.start()
+    topic = cx.topic(configs={"chronik.table": "append", "chronik.table.interval.ms": "50"})
+    send(cx, topic, [(None, "value")])
+    writer = cluster[tables.until(cluster[1], topic, rows=1)["writer"]]
+    other = cluster.others(writer)[0]
+    for place, examples in (places[1], [f"{topic} on node {other.node_id} lies outside `tables.url`"]), (places[0], []):
+        other.stop()
+        other.tables["tables"] = {"url": f"file://{place}"}
+        other.prepare()
+        other.start()
+        cluster.wait_in_sync(topic)
+        eventually(lambda examples=examples: table_problems(cx) == examples, lambda: f"the status has changed from {table_problems(cx)}")

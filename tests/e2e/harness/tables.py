@@ -80,6 +80,12 @@ def refused_rebuild(cx, topic):
     return " ".join(refused.error.split())
 
 
+def table_problems(cx):
+    """Returns the lines of `cluster status` about tables."""
+    problems = commands.document(cx, "cluster", "status", code=None)["problems"]
+    return [line for problem in problems if problem["code"] == "INCOMPLETE_TABLES" for line in problem["examples"]]
+
+
 def single_node(cx, store=None, **keys):
     """Starts a node with these keys of `[tables]`."""
     node = cx.use(cx.new_broker("node"))

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use chronik_tier::StoreConfig;
+use chronik_tier::{Location, StoreConfig};
 
 /// The place of the Iceberg tables, and the resources of their writer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +49,20 @@ pub struct CatalogConfig {
 impl TablesConfig {
     /// The message for a node without a store.
     pub const NO_STORE: &str = "tables of several nodes need a store that all of them share. Set `url` in [tables] or in [tier] on each node, and restart it";
+
+    /// Returns whether a file of a table lies outside the store of this node.
+    pub fn is_elsewhere(&self, url: &str) -> bool {
+        // The URL of a store in Azure may omit the account.
+        let spelled = |location| match location {
+            Location::Azure { container, prefix, .. } => {
+                Location::Azure { account: None, container, prefix }.to_string()
+            }
+            location => location.to_string(),
+        };
+        let own =
+            self.store.as_ref().map(|store| format!("{}/", spelled(store.location.clone()).trim_end_matches('/')));
+        own.zip(url.parse().ok()).is_some_and(|(own, file)| !spelled(file).starts_with(&own))
+    }
 
     /// See [`StoreConfig::depends_on`]. `url` is any value that `tables.url` has had. It blocks.
     pub fn place_on_disk(url: &str, directory: &Path, staying: &Path) -> Option<PathBuf> {

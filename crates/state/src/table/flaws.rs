@@ -7,9 +7,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{KeyScope, KeyStamp, Kind, Phase, Progress, Table, TableRecord, TableSettings};
+use crate::ids::BrokerId;
 use crate::metadata::Image;
 use crate::metadata::record::Record;
 use crate::rule::{Rule, upheld};
+
+/// Ends the line of a table whose files a node cannot reach.
+pub(crate) const OUTSIDE_URL: &str = "lies outside `tables.url`";
 
 /// The facts about a table's wrong rows that the metadata have from level 13 on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -188,6 +192,18 @@ impl Image {
             };
             if self.tables().table(name).is_some_and(|table| runs(table) && table.missed_offsets() == 0) {
                 lines.extend(self.open_table_flaws(name).summary().map(|summary| format!("{name} {summary}")));
+            }
+        }
+        lines
+    }
+
+    /// Adds to [`Image::table_troubles`] the working tables whose files a node cannot reach. Their writer has another `tables.url`.
+    pub fn table_troubles_on(&self, node_id: BrokerId, is_elsewhere: impl Fn(&str) -> bool) -> Vec<String> {
+        let mut lines = self.table_troubles();
+        for name in self.tables().names().into_iter().filter(|name| self.tables().is_enabled(name)) {
+            let table = self.tables().table(name).filter(|table| table.reason().is_none());
+            if table.is_some_and(|table| is_elsewhere(&table.head.metadata_location)) {
+                lines.push(format!("{name} on node {node_id} {OUTSIDE_URL}"));
             }
         }
         lines

@@ -43,6 +43,7 @@ pub use configs::{
 };
 pub(crate) use configs::{LEVEL_12_CONFIGS, check_table_configs};
 pub use deletes::{DeadRows, are_keys_current, remaining_deletes, take_merged_deletes};
+pub(crate) use flaws::OUTSIDE_URL;
 pub use flaws::{Flaws, OpenFlaws};
 pub(crate) use heartbeat::CLONE_HAS_RUN;
 pub use heartbeat::{Beat, Heartbeat, Standing, is_appended_by_copy};

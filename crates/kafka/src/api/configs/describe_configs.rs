@@ -82,7 +82,7 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
                     configs.extend(super::describe_limits::config(request.apis, resource));
                     let stores = super::describe_store_directories::config(&request.apis.config, &image, resource).await;
                     configs.extend(stores);
-                    configs.extend(super::describe_table_troubles::config(&image, resource));
+                    configs.extend(super::describe_table_troubles::config(&request.apis.config, &image, resource));
                     configs.extend(super::describe_open_ports::configs(request.apis, resource));
                     configs.extend(super::describe_tier_failure::config(&request.apis.tier, resource));
                     configs.extend(super::describe_schema_failure::config(&*request.apis.schema_failure, resource));

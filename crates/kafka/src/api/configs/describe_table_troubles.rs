@@ -1,5 +1,6 @@
 //! The tables that need an operator, for `cluster status`: a broker config that is returned only by name.
 
+use chronik_runtime::config::Config;
 use chronik_state::health::TABLE_TROUBLES_CONFIG;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::configs::{ConfigDescription, ConfigSource, ConfigType};
@@ -10,12 +11,13 @@ use crate::api::configs::resources::resource;
 /// A string of the protocol has at most 32 KiB.
 const LINES_MAX: usize = 64;
 
-pub(super) fn config(image: &Image, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
+pub(super) fn config(node: &Config, image: &Image, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
     let is_own = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty();
     asked.configuration_keys.as_deref()?.iter().find(|name| is_own && name.as_str() == TABLE_TROUBLES_CONFIG)?;
+    let lines = image.table_troubles_on(node.node_id, |url| node.tables.is_elsewhere(url));
     Some(ConfigDescription {
         name: TABLE_TROUBLES_CONFIG,
-        value: Some(Vec::from_iter(image.table_troubles().into_iter().take(LINES_MAX)).join("\n")),
+        value: Some(Vec::from_iter(lines.into_iter().take(LINES_MAX)).join("\n")),
         source: ConfigSource::StaticBroker,
         synonyms: Vec::new(),
         config_type: ConfigType::String,
