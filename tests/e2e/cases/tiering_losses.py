@@ -12,6 +12,7 @@ from harness.tiering import (
     LATEST_TIERED,
     SEGMENT,
     SETTINGS,
+    STORAGE_ERROR,
     TieredTopic,
     object_with,
     problem,
@@ -23,6 +24,7 @@ KEEPS_ALL, KEEPS_NOTHING = {"local.retention.bytes": "-2"}, {"local.retention.by
 # The node lists the store only at its start.
 RARE_LISTINGS = {"log.retention.check.interval.ms": "600000"}
 node_case = case(RARE_LISTINGS, fresh=True, only_chronik=True, timeout_s=240)
+cluster_case = case(SETTINGS, nodes=3, only_chronik=True, timeout_s=300)
 
 
 def uploaded(cx, store, segments, replicas=None):
@@ -83,21 +85,57 @@ def a_node_keeps_the_last_copy_while_its_bucket_refuses_it(cx):
     eventually(lambda: not problem(node, "TIER_FAILING"), "nothing fails")
 
 
-@case(SETTINGS, nodes=3, only_chronik=True, timeout_s=300)
-def a_follower_uploads_what_the_store_and_its_leader_lack(cx):
+@node_case
+def the_status_names_a_loss_over_a_restart_until_the_object_is_back(cx):
+    store = Directory(cx)
+    node, topic = single_node(cx, store), uploaded(cx, store, 2)
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
+    intact = store.read(part := object_with(store, 50))
+    store.delete(part)
+    equal(topic.fetch(50)[0], STORAGE_ERROR)
+    eventually(lambda: any("/lost/" in key for key in topic.keys()), "the node notes the loss")
+    node.stop(), node.start()
+    eventually(lambda: part in problem(node, "TIER_FAILING"), "the status names the object without a read")
+    store.write(part, intact)
+    eventually(lambda: not problem(node, "TIER_FAILING"), "the node finds the object without a read", timeout_s=60)
+    eventually(lambda: not any("/lost/" in key for key in topic.keys()), "the note is deleted")
+
+
+def replicated(cx, store, segments, replicas):
+    cluster = ElasticCluster(cx)
+    store.attach(*cluster.nodes)
+    return cluster.start(), uploaded(cx, store, segments, replicas)
+
+
+@cluster_case
+def a_returning_follower_uploads_what_the_store_and_its_leader_lack(cx):
     store, cluster = Directory(cx), ElasticCluster(cx)
     store.attach(*cluster.nodes)
     cluster.start()
-    topic = uploaded(cx, store, 3, [1, 2, 3])
-    follower = cluster.nodes[2]
-    follower.stop()
-    # Without a read, which would fill the leader's cache.
-    topic.alter(KEEPS_NOTHING)
+    # The second follower is behind the start of its leader's disk, and drops its log.
+    for later in 0, 3 * SEGMENT:
+        topic = uploaded(cx, store, 3, [1, 2, 3])
+        cluster[3].stop()
+        topic.write(later)
+        topic.alter(KEEPS_NOTHING)
+        topic.until_tiered()
+        store.delete(next(key for key in topic.keys() if value(150) in store.read(key)))
+        cluster[3].start()
+        eventually(lambda topic=topic: any(value(150) in store.read(key) for key in topic.keys() if key.endswith(".part")), "the follower uploads")
+        topic.check()
+
+
+@cluster_case
+def a_follower_uploads_what_a_consumer_of_its_leader_has_missed(cx):
+    store = Directory(cx)
+    cluster, topic = replicated(cx, store, 3, [1, 2])
+    topic.alter({"log.local.retention.bytes": "1"}, cluster[1])
+    commands.run(cx, "topic", "set", topic.name, "--unset", "local.retention.bytes")
     topic.until_tiered()
     store.delete(object_with(store, 150))
-    follower.start()
     topic.until_readable(150)
-    topic.check()
+    eventually(lambda: not problem(cluster[1], "TIER_FAILING"), "nothing fails", timeout_s=60)
 
 
 @case(SETTINGS | {"transaction.state.log.num.partitions": "1"}, fresh=True, only_chronik=True, timeout_s=240)
@@ -120,12 +158,9 @@ def a_listing_leads_to_an_upload_with_the_aborted_transactions(cx):
     eventually(lambda: not problem(node, "TIER_FAILING"), "nothing fails")
 
 
-@case(SETTINGS, nodes=3, only_chronik=True, timeout_s=300)
+@cluster_case
 def a_move_takes_the_last_copy_along(cx):
-    store, cluster = S3(cx), ElasticCluster(cx)
-    store.attach(*cluster.nodes)
-    cluster.start()
-    topic = uploaded(cx, store, 4, [1])
+    cluster, topic = replicated(cx, store := S3(cx), 4, [1])
     store.fail("forbidden", methods=("PUT",), path=".part")
     store.delete(object_with(store, 250))
     topic.alter(KEEPS_NOTHING)

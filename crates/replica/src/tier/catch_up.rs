@@ -14,6 +14,7 @@ use chronik_tier::segment::read_producers;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tracing::{info, warn};
 
+use super::check;
 use super::thread::{Worker, within};
 use super::work_queue::WorkQueue;
 use crate::partition::Partition;
@@ -94,6 +95,7 @@ async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderE
     let Some((tiered, settings)) = partition.tiered().zip(partition.settings().tier) else { return Ok(Copied::All) };
     let plan = partition.plan_copy(&tiered.log, settings.local);
     if let Some(CatchUp::RestartAt(offset)) = plan {
+        check::before_restart(worker, partition, &tiered).await;
         let store = worker.store.with_patience(PATIENCE);
         let producers = match tiered.log.segment_before(offset) {
             Some(segment) => within(step_timeout(worker), read_producers(&store, &tiered.directory, segment)).await,

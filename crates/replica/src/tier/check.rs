@@ -9,20 +9,22 @@ use std::time::Duration;
 
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::ids::{LogId, Offset};
-use chronik_state::tier::{PendingChecks, SegmentCheck, SegmentId};
-use chronik_tier::segment::{Evidence, Replacement, Retry, SegmentUpload, TierError, check, read_producers};
+use chronik_state::tier::{PendingChecks, SegmentCheck, SegmentId, TieredSegment};
+use chronik_tier::segment::{Loss, Replacement, Retry, SegmentUpload, TierError, check, read_producers};
 use futures_util::FutureExt;
 use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
+use tracing::warn;
 
 use super::copies::claim;
+use super::losses::set_note;
 use super::status::TierWork;
 use super::thread::Worker;
 use super::work_queue::{Ended, WorkQueue};
 use crate::partition::Partition;
 use crate::tier_cache::Tiered;
 
-/// The pause between two attempts to upload a lost segment.
+/// The pause between two checks of a lost segment.
 const RETRY_PAUSE: Duration = Duration::from_secs(15);
 /// Replicas that upload a segment at the same time overwrite each other's state of the producers.
 const UPLOADS_MAX: usize = 3;
@@ -36,8 +38,11 @@ pub(super) struct Checks {
 
 impl Checks {
     /// Returns the last segment that the node has found since its last deletion.
-    pub(super) fn found(&self, log: LogId) -> Option<SegmentId> {
-        self.pending.borrow().get(&log)?.found()
+    pub(super) fn found(&self, partition: &Partition) -> Option<SegmentId> {
+        self.pending
+            .borrow()
+            .get(&partition.id)?
+            .found(partition.log.log_start_offset().max(partition.tiered_log().start_offset()))
     }
 
     /// See [`PendingChecks::on_deletion`].
@@ -48,9 +53,9 @@ impl Checks {
         }
     }
 
-    /// Asks for a segment in which a read or a listing has missed an object.
-    pub(super) fn suspect(&self, log: LogId, segment: SegmentId) {
-        self.change(log, |pending| pending.suspect(segment));
+    /// Asks for a segment in which a node has missed the record at `offset`.
+    pub(super) fn suspect(&self, log: LogId, segment: &TieredSegment, offset: Offset) {
+        self.change(log, |pending| pending.suspect(segment, offset));
         self.added.notify_one();
     }
 
@@ -86,7 +91,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
 async fn attempt(worker: &Worker, log: LogId, failures: u32) -> Ended {
     let (board, checks) = (&worker.tier.board, &worker.checks);
     let clear_failure = || {
-        if !checks.pending.borrow().get(&log).is_some_and(PendingChecks::has_last_copy) {
+        if !checks.pending.borrow().get(&log).is_some_and(PendingChecks::has_loss) {
             board.note(log, TierWork::Check, None);
         }
     };
@@ -94,20 +99,49 @@ async fn attempt(worker: &Worker, log: LogId, failures: u32) -> Ended {
         clear_failure();
         return Ended::Idle;
     };
+    let result = check.run(worker).await;
+    let SegmentCheck { segment, missed_offset, .. } = check.wanted;
     // Retention may delete the segment at any time.
-    let Some(error) = check.run(worker).await.err().filter(|_| check.is_live()) else {
-        checks.change(log, |pending| pending.on_found(&check.wanted));
-        clear_failure();
-        return Ended::Advanced;
-    };
-    board.note(log, TierWork::Check, Some(&error));
-    if let TierError::LastCopy { .. } = error {
-        let retry_ms = steady_ms() + RETRY_PAUSE.as_millis() as i64;
-        checks.change(log, |pending| pending.on_last_copy(&check.wanted, &check.tiered.log, retry_ms));
-        return Ended::Advanced;
+    match if check.is_live() { result } else { Ok(None) } {
+        Ok(None) => {
+            checks.change(log, |pending| pending.on_found(&check.wanted));
+            clear_failure();
+            if let Some(offset) = missed_offset {
+                board.note_readable(log, segment.end_offset);
+                worker.tier.cache.set_lost(log, segment.id, false);
+                set_note(worker, log, offset, false).await;
+            }
+        }
+        Ok(Some(Loss { offset, cause })) => {
+            board.note(log, TierWork::Check, Some(&cause));
+            let retry_ms = steady_ms() + RETRY_PAUSE.as_millis() as i64;
+            check.partition.with_local(|local| {
+                checks
+                    .change(log, |pending| pending.on_loss(&check.wanted, offset, &check.tiered.log, local, retry_ms));
+            });
+            set_note(worker, log, offset, true).await;
+        }
+        Err(error) => {
+            board.note(log, TierWork::Check, Some(&error));
+            worker.pause(failures).await;
+            return Ended::Failed;
+        }
     }
-    worker.pause(failures).await;
-    Ended::Failed
+    Ended::Advanced
+}
+
+/// Uploads what the store has lost of a follower's log, before the follower drops that. No failure keeps it from catching up.
+pub(super) async fn before_restart(worker: &Worker, partition: &Arc<Partition>, tiered: &Arc<Tiered>) {
+    let stable_offset = partition.last_stable_offset();
+    for wanted in partition.with_local(|local| tiered.log.checks_before_restart(local, stable_offset)) {
+        let check = Check { partition: Arc::clone(partition), tiered: Arc::clone(tiered), wanted };
+        if let Ok(Some(Loss { cause, .. })) | Err(cause) = check.run(worker).await
+            && check.is_live()
+        {
+            let offset = wanted.offset;
+            return warn!(partition = %partition.id, offset, "the replica drops old records that it has not found in the store: {cause}");
+        }
+    }
 }
 
 fn next_check(worker: &Worker, log: LogId) -> Option<Check> {
@@ -130,41 +164,32 @@ impl Check {
         self.partition.tiered_log().contains(self.wanted.segment.id)
     }
 
-    async fn run(&self, worker: &Worker) -> Result<(), TierError> {
-        let loss = match self.look(worker).await {
-            Err(error) if error.is_loss() && self.is_live() => error.to_string(),
-            result => return result,
-        };
+    /// Returns a loss that the replica has not mended.
+    async fn run(&self, worker: &Worker) -> Result<Option<Loss>, TierError> {
+        let Some(lost) = self.look(worker).await?.filter(|_| self.is_live()) else { return Ok(None) };
         // A store without this cluster's `owner` may be a wrong one, or not mounted.
         claim(worker, worker.manager.metadata.image().tier()).await?;
-        let (log, SegmentCheck { segment, offset, .. }) = (self.partition.id, self.wanted);
+        let (SegmentCheck { segment, offset, is_local, .. }, loss) = (self.wanted, lost.cause.to_string());
         let end_offset = segment.end_offset;
+        if !is_local {
+            return Ok(Some(Loss { cause: TierError::LostRecords { loss, end_offset }, ..lost }));
+        }
         for _ in 0..UPLOADS_MAX {
             if let Err(reason) = self.replace(worker).await {
-                return Err(TierError::LastCopy { loss, reason, offset, end_offset });
+                return Ok(Some(Loss { cause: TierError::LastCopy { loss, reason, offset, end_offset }, ..lost }));
             }
-            if !read_producers(&worker.store, &self.tiered.directory, &segment)
-                .await
-                .is_err_and(|error| error.is_loss())
-            {
+            let producers = read_producers(&worker.store, &self.tiered.directory, &segment).await;
+            if !producers.is_err_and(|error| error.is_loss()) {
                 break;
             }
         }
-        tracing::warn!(partition = %log, end_offset, "the store had lost records, and the node has uploaded them again: {loss}");
-        worker.tier.board.note_replaced(log, end_offset);
-        worker.tier.cache.set_lost(log, segment.id, false);
+        warn!(partition = %self.partition.id, end_offset, "the store had lost records, and the node has uploaded them again: {loss}");
         self.look(worker).await
     }
 
-    async fn look(&self, worker: &Worker) -> Result<(), TierError> {
-        let evidence =
-            if self.wanted.is_suspect || worker.store.is_directory() { Evidence::Contents } else { Evidence::Sizes };
-        let (directory, budget) = (Arc::clone(&self.tiered.directory), Arc::clone(&worker.budget));
-        let SegmentCheck { segment, offset, .. } = self.wanted;
-        worker
-            .uploader
-            .run(|store| async move { check(&store, &directory, &segment, offset, evidence, &budget).await })
-            .await
+    async fn look(&self, worker: &Worker) -> Result<Option<Loss>, TierError> {
+        let (directory, budget, wanted) = (Arc::clone(&self.tiered.directory), Arc::clone(&worker.budget), self.wanted);
+        worker.uploader.run(|store| async move { check(&store, &directory, wanted, &budget).await }).await
     }
 
     async fn replace(&self, worker: &Worker) -> Result<(), String> {

@@ -42,8 +42,10 @@ pub(super) async fn run(worker: Rc<Worker>) {
             (swept, last_full_sweep) = (BTreeMap::new(), Instant::now());
         }
         let before = std::mem::take(&mut swept);
+        let duties = BTreeMap::from_iter(duties(&worker.manager));
+        worker.tier.board.keep_sweeps(|log| duties.contains_key(&log));
         let (unchanged, due): (Vec<_>, Vec<_>) =
-            duties(&worker.manager).into_iter().partition(|(log, version)| before.get(log) == Some(version));
+            duties.into_iter().partition(|(log, version)| before.get(log) == Some(version));
         swept.extend(unchanged);
         let sweeps =
             stream::iter(due).map(|(log, version)| collector.sweep(log).map(move |result| (log, version, result)));
@@ -125,7 +127,9 @@ impl Collector<'_> {
                         .log(log)
                         .is_some_and(|now| now.contains(segment.id)) =>
                 {
-                    unlisted[index..].iter().for_each(|lost| self.worker.checks.suspect(log, lost.id));
+                    unlisted[index..]
+                        .iter()
+                        .for_each(|lost| self.worker.checks.suspect(log, lost, lost.end_offset - 1));
                     return Err(TierError::Lost { directory, end_offset: segment.end_offset });
                 }
                 _ => {}

@@ -60,7 +60,7 @@ async fn load(worker: Rc<Worker>, log: LogId, directory: Arc<str>, item: Item) {
             worker.tier.cache.forget_index(log, item.segment.id);
         }
         if is_lost {
-            worker.checks.suspect(log, item.segment.id);
+            worker.checks.suspect(log, &item.segment, item.end_offset().min(item.segment.end_offset) - 1);
         }
     }
     worker.tier.cache.finish(log, item, loaded.ok());

@@ -9,6 +9,7 @@ mod collect;
 mod copies;
 mod load;
 mod lookup;
+mod losses;
 mod retain;
 pub mod snapshot;
 pub(crate) mod status;

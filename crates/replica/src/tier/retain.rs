@@ -34,7 +34,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
             // Between retention checks the files are opened only after a change.
             let tiered_offsets = (tiered.start_offset(), tiered.end_offset().min(partition.high_watermark()));
             let state = (settings, leads_in, tiered_offsets, partition.log.sealed_end_offset());
-            if is_check || worker.checks.found(partition.id).is_some() || before.get(&partition.id) != Some(&state) {
+            if is_check || worker.checks.found(&partition).is_some() || before.get(&partition.id) != Some(&state) {
                 worker.tier.board.note_start(partition.id, tiered.start_offset());
                 let listed = partition.log.spans();
                 let Ok(files) =
@@ -56,8 +56,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
                 if uploading.contains(&partition.id) {
                     plan_uploads(&worker, &partition, settings, &files, is_check);
                 }
-                if let Some(deleted) = partition.delete_local(settings.local, &files, worker.checks.found(partition.id))
-                {
+                if let Some(deleted) = partition.delete_local(settings.local, &files, worker.checks.found(&partition)) {
                     worker.checks.on_deletion(partition.id, deleted.unchecked_until);
                     let last_lsn = last_lsns.entry(partition.store).or_insert(None);
                     *last_lsn = deleted.lsn.max(*last_lsn);

@@ -112,8 +112,13 @@ impl Board {
     }
 
     /// Forgets the failed read of the segment that ends at `end_offset`, which is in the store again.
-    pub(super) fn note_replaced(&self, log: LogId, end_offset: Offset) {
+    pub(super) fn note_readable(&self, log: LogId, end_offset: Offset) {
         self.failures.lock().retain(|key, failure| *key != (log, TierWork::Read) || failure.end_offset != end_offset);
+    }
+
+    /// Forgets the failed sweeps of the directories that the node no longer sweeps.
+    pub(super) fn keep_sweeps(&self, is_swept: impl Fn(LogId) -> bool) {
+        self.failures.lock().retain(|(log, work), _| *work != TierWork::Delete || is_swept(*log));
     }
 
     /// Replaces the reason why the node deletes nothing.

@@ -122,10 +122,10 @@ impl World {
         while let Some(check) = pending.next(&log, self.nodes[id].replica.view(), 0) {
             match self.find_or_replace(id, &check.segment) {
                 Some(()) => pending.on_found(&check),
-                None => pending.on_last_copy(&check, &log, 1),
+                None => pending.on_loss(&check, check.offset, &log, self.nodes[id].replica.view(), 1),
             }
         }
-        let offset = expired_until.min(log.checked_until(pending.found())).max(start);
+        let offset = expired_until.min(log.checked_until(pending.found(start))).max(start);
         self.check_deletion(id, start..offset);
         let Node { replica, leads_in, .. } = &mut self.nodes[id];
         replica.delete_before(offset);

@@ -1,6 +1,7 @@
 //! A replica deletes only the local records that it has just found in the store, and uploads a lost segment again (ADR 0127).
 
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
 use super::{LocalLog, SegmentId, Span, TieredLog, TieredSegment};
 use crate::ids::{Offset, TimestampMs};
@@ -44,12 +45,18 @@ impl TieredLog {
 pub struct PendingChecks {
     /// Local retention would delete the records before this offset.
     expired_until: Offset,
-    /// The last segment of them that the store has shown.
-    found: Option<SegmentId>,
-    /// A segment that may have lost an object, and the time of the next attempt if the replica has failed to upload it.
-    suspects: BTreeMap<SegmentId, Option<TimestampMs>>,
-    /// The expired segments before this offset have been suspects.
-    suspected_until: Offset,
+    /// The last segment of them that the store has shown, with its end offset.
+    found: Option<(SegmentId, Offset)>,
+    /// The segments that may have lost an object, by their end offsets.
+    suspects: BTreeMap<Offset, Suspect>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Suspect {
+    /// See [`SegmentCheck::missed_offset`].
+    missed_offset: Option<Offset>,
+    /// The time of the next check, once a check has confirmed the loss.
+    retry_ms: Option<TimestampMs>,
 }
 
 /// The records of a segment from `offset` to its end. Only a replica with the whole segment can upload it again, so it looks
@@ -58,21 +65,36 @@ pub struct PendingChecks {
 pub struct SegmentCheck {
     pub segment: TieredSegment,
     pub offset: Offset,
-    /// A listing is not enough.
-    pub is_suspect: bool,
+    /// A node has failed to read this record. The check begins with it, and a listing is not enough.
+    pub missed_offset: Option<Offset>,
+    /// The replica has the end of the segment on its disk.
+    pub is_local: bool,
     /// Local retention waits for the result.
     is_expired: bool,
 }
 
+impl TieredLog {
+    /// Returns the checks of a follower that is about to drop its log: those of the segments that it could upload again.
+    pub fn checks_before_restart(&self, local: LocalLog<'_>, stable_offset: Offset) -> Vec<SegmentCheck> {
+        let check = |segment: &TieredSegment| {
+            let offset = self.replacement(segment, local, stable_offset)?.base_offset;
+            Some(SegmentCheck { segment: *segment, offset, missed_offset: None, is_local: true, is_expired: false })
+        };
+        let segments = self.segments_from(local.start_offset);
+        segments.take_while(|segment| segment.end_offset <= local.end_offset).filter_map(check).collect()
+    }
+}
+
 impl PendingChecks {
-    /// Returns the argument of [`TieredLog::checked_until`].
-    pub fn found(&self) -> Option<SegmentId> {
-        self.found
+    /// Returns the argument of [`TieredLog::checked_until`] for a replica whose disk begins at `local_start`.
+    pub fn found(&self, local_start: Offset) -> Option<SegmentId> {
+        let first_suspect = self.suspects.range(local_start + 1..).next().map_or(Offset::MAX, |(end, _)| *end);
+        self.found.filter(|(_, end_offset)| *end_offset < first_suspect).map(|(id, _)| id)
     }
 
-    /// Returns whether the replica keeps records that the store has lost.
-    pub fn has_last_copy(&self) -> bool {
-        self.suspects.values().any(Option::is_some)
+    /// Returns whether a check has found a loss that no upload has mended.
+    pub fn has_loss(&self) -> bool {
+        self.suspects.values().any(|suspect| suspect.retry_ms.is_some())
     }
 
     /// Returns whether no result waits for its deletion, and no suspect for a retry.
@@ -85,48 +107,60 @@ impl PendingChecks {
         (self.expired_until, self.found) = (unchecked_until.unwrap_or(0), None);
     }
 
-    /// A read or a listing has missed an object of the segment.
-    pub fn suspect(&mut self, id: SegmentId) {
-        self.suspects.entry(id).or_default();
-        self.found = self.found.filter(|found| found.base_offset < id.base_offset);
+    /// A node has missed the record at `offset` of the segment.
+    pub fn suspect(&mut self, segment: &TieredSegment, offset: Offset) {
+        self.suspects.entry(segment.end_offset).or_default().missed_offset.get_or_insert(offset);
     }
 
-    /// Returns the next check that is due.
+    /// Returns the next check that is due. Of the suspects that the disk lacks, the replica watches only the first.
     pub fn next(&mut self, log: &TieredLog, local: LocalLog<'_>, now_ms: TimestampMs) -> Option<SegmentCheck> {
-        let start_offset = local.start_offset.max(log.start_offset());
-        let is_local =
-            |segment: &TieredSegment| start_offset < segment.end_offset && segment.end_offset <= local.end_offset;
-        self.suspects.retain(|id, _| log.segment(*id).is_some_and(is_local));
-        let from = start_offset.max(log.checked_until(self.found));
+        let (start_offset, mut has_other) = (local.start_offset.max(log.start_offset()), false);
+        let is_local = |end_offset: Offset| start_offset < end_offset && end_offset <= local.end_offset;
+        self.suspects.retain(|end, _| {
+            log.segment_before(*end).is_some() && (is_local(*end) || !core::mem::replace(&mut has_other, true))
+        });
+        let from = start_offset.max(log.checked_until(self.found(start_offset)));
         let expired = log.segments_from(from).next().filter(|_| from < self.expired_until);
-        let is_due =
-            |segment: &&TieredSegment| self.suspects.get(&segment.id).is_none_or(|at| at.is_none_or(|at| at <= now_ms));
-        let segment =
-            *expired.into_iter().chain(self.suspects.keys().filter_map(|id| log.segment(*id))).find(is_due)?;
-        let (is_suspect, is_expired) = (self.suspects.contains_key(&segment.id), expired == Some(&segment));
-        Some(SegmentCheck { segment, offset: start_offset.max(segment.id.base_offset), is_suspect, is_expired })
+        let suspect = |segment: &TieredSegment| self.suspects.get(&segment.end_offset).copied().unwrap_or_default();
+        let mut candidates = expired.into_iter().chain(self.suspects.keys().filter_map(|end| log.segment_before(*end)));
+        let segment = *candidates.find(|segment| suspect(segment).retry_ms.is_none_or(|at| at <= now_ms))?;
+        let (is_local, is_expired) = (is_local(segment.end_offset), expired == Some(&segment));
+        let offset = segment.id.base_offset.max(if is_local { start_offset } else { log.start_offset() });
+        let missed_offset = suspect(&segment).missed_offset.map(|missed| missed.max(log.start_offset()));
+        Some(SegmentCheck { segment, offset, missed_offset, is_local, is_expired })
     }
 
     /// The store has shown the records, perhaps after their upload.
     pub fn on_found(&mut self, check: &SegmentCheck) {
-        let id = check.segment.id;
-        if check.is_suspect {
-            self.suspects.remove(&id);
+        let TieredSegment { id, end_offset, .. } = check.segment;
+        // A read may have failed during a check that only listed the objects.
+        if self.suspects.get(&end_offset).is_some_and(|it| it.missed_offset.is_some() == check.missed_offset.is_some())
+        {
+            self.suspects.remove(&end_offset);
         }
-        if check.is_expired && self.suspects.first_key_value().is_none_or(|(first, _)| *first > id) {
-            self.found = Some(id);
+        if check.is_expired {
+            self.found = Some((id, end_offset));
         }
     }
 
-    /// The replica has failed to upload a lost segment. It goes on with the expired ones behind that, which may be lost too.
-    pub fn on_last_copy(&mut self, check: &SegmentCheck, log: &TieredLog, retry_ms: TimestampMs) {
-        self.suspect(check.segment.id);
-        self.suspects.insert(check.segment.id, Some(retry_ms));
-        let (from, until) = (check.segment.end_offset.max(self.suspected_until), self.expired_until);
-        for later in log.segments_from(from).take_while(|later| later.id.base_offset < until) {
-            self.suspects.entry(later.id).or_default();
-            self.suspected_until = later.end_offset;
+    /// The store lacks the record at `offset`, and the replica has not uploaded it. After its first loss it also checks the later
+    /// segments on its disk, which may be lost too.
+    pub fn on_loss(
+        &mut self,
+        check: &SegmentCheck,
+        offset: Offset,
+        log: &TieredLog,
+        local: LocalLog<'_>,
+        retry_ms: TimestampMs,
+    ) {
+        if !self.has_loss() {
+            let later = log.segments_from(check.segment.end_offset.max(local.start_offset));
+            for segment in later.take_while(|segment| segment.end_offset <= local.end_offset) {
+                self.suspects.entry(segment.end_offset).or_default();
+            }
         }
+        self.suspects
+            .insert(check.segment.end_offset, Suspect { missed_offset: Some(offset), retry_ms: Some(retry_ms) });
     }
 }
 
@@ -135,48 +169,54 @@ mod tests {
     use super::*;
     use crate::partition::epochs::LeaderEpochs;
 
-    fn id(base_offset: Offset) -> SegmentId {
-        SegmentId::new(base_offset, 0, 1)
+    fn segment(base: Offset) -> TieredSegment {
+        TieredSegment { id: SegmentId::new(base, 0, 1), end_offset: base + 10, ..Default::default() }
     }
 
-    /// Returns the bases of the segments that a replica checks at `now_ms`, if it cannot upload those of `lost`.
-    fn run(pending: &mut PendingChecks, now_ms: TimestampMs, lost: &[Offset]) -> Vec<Offset> {
+    /// Returns the bases of the segments that a replica checks at `now_ms`, if it cannot upload those of `lost`. Then follows
+    /// the base of the last one that it may delete.
+    fn run(pending: &mut PendingChecks, now_ms: TimestampMs, lost: &[Offset]) -> (Vec<Offset>, Option<Offset>) {
         let (mut log, epochs) = (TieredLog::default(), LeaderEpochs::default());
-        for base in [0, 10, 20, 30, 40] {
-            log.push(TieredSegment { id: id(base), end_offset: base + 10, ..Default::default() }, &[]);
-        }
-        let local = LocalLog { start_offset: 15, end_offset: 60, high_watermark: 60, epochs: &epochs };
-        Vec::from_iter(core::iter::from_fn(|| {
+        (0..6).for_each(|number| log.push(segment(number * 10), &[]));
+        let local = LocalLog { start_offset: 25, end_offset: 60, high_watermark: 60, epochs: &epochs };
+        let checked = Vec::from_iter(core::iter::from_fn(|| {
             let check = pending.next(&log, local, now_ms)?;
             match lost.contains(&check.segment.id.base_offset) {
-                true => pending.on_last_copy(&check, &log, now_ms + 10),
+                true => pending.on_loss(&check, check.offset, &log, local, now_ms + 10),
                 false => pending.on_found(&check),
             }
             Some(check.segment.id.base_offset)
-        }))
+        }));
+        (checked, pending.found(25).map(|id| id.base_offset))
     }
 
     #[test]
     fn a_last_copy_holds_the_deletion_but_not_the_checks_behind_it() {
         let mut pending = PendingChecks::default();
-        pending.on_deletion(Some(35));
-        assert_eq!((run(&mut pending, 0, &[10]), pending.found()), (vec![10, 20, 30], None));
-        assert_eq!([run(&mut pending, 9, &[10]), run(&mut pending, 10, &[10])], [vec![], vec![10]]);
-        assert!(pending.has_last_copy());
-        assert_eq!((run(&mut pending, 20, &[]), pending.found()), (vec![10, 20, 30], Some(id(30))));
-        assert!(!pending.has_last_copy());
+        pending.on_deletion(Some(45));
+        assert_eq!(run(&mut pending, 0, &[20]), (vec![20, 30, 40, 50], None));
+        assert_eq!([run(&mut pending, 9, &[20]), run(&mut pending, 10, &[20])], [(vec![], None), (vec![20], None)]);
+        assert!(pending.has_loss());
+        assert_eq!(run(&mut pending, 20, &[]), (vec![20, 30, 40], Some(40)));
+        assert!(!pending.has_loss());
     }
 
     #[test]
-    fn a_suspect_ends_an_earlier_result_unless_it_has_left_the_disk() {
+    fn a_suspect_on_the_disk_ends_an_earlier_result() {
         let mut pending = PendingChecks::default();
+        pending.on_deletion(Some(40));
+        assert_eq!(run(&mut pending, 0, &[]), (vec![20, 30], Some(30)));
+        pending.suspect(&segment(30), 33);
+        assert_eq!(run(&mut pending, 0, &[30]), (vec![20, 30, 40, 50], Some(20)));
+    }
+
+    #[test]
+    fn a_replica_watches_the_first_loss_before_its_disk_and_goes_on_deleting() {
+        let mut pending = PendingChecks::default();
+        [0, 10].into_iter().for_each(|base| pending.suspect(&segment(base), base));
+        assert_eq!(run(&mut pending, 0, &[0, 10]), (vec![0, 20, 30, 40, 50], None));
         pending.on_deletion(Some(30));
-        run(&mut pending, 0, &[]);
-        pending.suspect(id(20));
-        assert_eq!((run(&mut pending, 0, &[20]), pending.found()), (vec![10, 20], Some(id(10))));
-        let mut pending = PendingChecks::default();
-        [0, 40].into_iter().for_each(|base| pending.suspect(id(base)));
-        assert_eq!((run(&mut pending, 0, &[]), pending.is_idle()), (vec![40], true));
+        assert_eq!(run(&mut pending, 10, &[0, 10]), (vec![20, 0], Some(20)));
     }
 
     #[test]

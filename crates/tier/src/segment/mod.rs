@@ -15,7 +15,7 @@ mod upload_budget;
 use chronik_log::ReadError;
 use chronik_state::tier::owner::NotOwner;
 
-pub use check::{Evidence, check};
+pub use check::{Loss, check};
 pub use cost::Cost;
 pub use format::{Chunk, ChunkEntry, Index};
 pub use owner::claim;
@@ -33,7 +33,7 @@ pub enum TierError {
     #[error("the object {0} is damaged or has an unknown version")]
     Damaged(String),
     #[error(
-        "the store has lost the segment {directory}. A replica that has all its records uploads it again. Otherwise restore \
+        "the store has lost the segment {directory}. A replica that has all its records uploads it again within a minute. Otherwise restore \
          its objects, or give up the records before offset {end_offset} with DeleteRecords"
     )]
     Lost { directory: String, end_offset: i64 },
@@ -43,6 +43,11 @@ pub enum TierError {
          and give up those before offset {end_offset} with DeleteRecords"
     )]
     LastCopy { loss: String, reason: String, offset: i64, end_offset: i64 },
+    #[error(
+        "the store has lost records ({loss}). A replica that has their whole segment uploads it again within a minute. Otherwise restore \
+         the object, or give up the records before offset {end_offset} with DeleteRecords"
+    )]
+    LostRecords { loss: String, end_offset: i64 },
     #[error("it has only a part of their segment")]
     PartialCopy,
     #[error("the store did not answer in time")]

@@ -1,6 +1,6 @@
 //! The keys of the objects. A name that cannot be parsed is never deleted.
 
-use chronik_state::ids::{LogId, TopicId};
+use chronik_state::ids::{LogId, Offset, TopicId};
 use chronik_state::tier::{Catalog, SegmentId};
 
 /// Returns the directory of a cluster, once it has used tiering.
@@ -42,6 +42,24 @@ pub fn parse_segment(name: &str) -> Option<SegmentId> {
         leader_epoch: fields.next()?.parse().ok()?,
         attempt: u64::from_str_radix(fields.next()?, 16).ok()?,
     })
+}
+
+/// Returns the directory in which nodes note the records that the store has lost.
+pub fn losses(root: &str) -> String {
+    format!("{root}/lost")
+}
+
+/// Returns the key of the empty object that notes a lost record.
+pub fn loss(catalog: &Catalog, log: LogId, offset: Offset) -> Option<String> {
+    let topic = topic(&losses(&root(catalog)?), log.topic, catalog.generation(log.topic)?);
+    Some(format!("{topic}.{}.{offset}", log.partition))
+}
+
+/// Parses the last component of [`loss`]. The number in the middle is the generation.
+pub fn parse_loss(name: &str) -> Option<(LogId, u64, Offset)> {
+    let mut fields = name.splitn(3, '.');
+    let (topic, generation) = parse_topic(fields.next()?)?;
+    Some((LogId { topic, partition: fields.next()?.parse().ok()? }, generation, fields.next()?.parse().ok()?))
 }
 
 pub(super) fn part(segment: &str, number: u32) -> String {
