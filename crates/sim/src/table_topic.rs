@@ -126,8 +126,8 @@ fn upsert(random: &mut Random, count: &mut dyn FnMut(&'static str)) -> Result<()
         match random.below(100) {
             0..2 => logs.push(Vec::new()),
             2..8 if has_restarts => {
-                let is_partial = table.progress.is_partial;
-                (table.recent, has_ever_lost) = (RecentKeys::new(is_partial), has_ever_lost || is_partial)
+                let has_lost = table.progress.has_recent_records();
+                (table.recent, has_ever_lost) = (RecentKeys::new(has_lost), has_ever_lost || has_lost)
             }
             8..25 => {
                 let first = random.below(logs.len() as u64) as usize;

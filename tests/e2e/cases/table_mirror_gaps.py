@@ -85,3 +85,22 @@ def so_does_the_table_of_a_topic_that_was_restored_after_its_compaction(cx):
     backups("restore", topic)
     tables.configure(cx.broker, topic, {"chronik.table": "upsert"})
     assert "no longer has all records" in tables.until(cx.broker, topic, state="stopped")["reason"]
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def the_first_records_of_an_empty_mirror_are_ordered_across_partitions(cx):
+    east, west = linked(cx)
+    east.topic(2, name="orders")
+    west.wait_for_state("orders", "COPYING")
+    # The table begins while the end of the source is unknown.
+    west.link("pause", "orders")
+    west.wait_for_state("orders", "PAUSED")
+    configs = {"chronik.table": "upsert", "chronik.table.key.scope": "topic", "chronik.table.interval.ms": "50"}
+    tables.configure(west.broker, "orders", configs)
+    tables.until(west.broker, "orders", state="running")
+    for number in range(10):
+        tables.send(east, "orders", [(f"key {number % 5}", "{}")], partition=number % 2, timestamp=1_700_000_000_000 + number)
+    west.link("resume", "orders")
+    wait_until_equal(east, west, "orders")
+    status = tables.until(west.broker, "orders", state="running", behind_offsets=0)
+    equal((status["rows"], status["stale_rows"]), (5, 0))

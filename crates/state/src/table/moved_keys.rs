@@ -163,6 +163,11 @@ impl Progress {
         times.deletion_ms = times.deletion_ms.max(is_deletion.then_some(stamp.timestamp_ms));
     }
 
+    /// Returns whether the table has recent records, whose keys a new writer does not know.
+    pub fn has_recent_records(&self) -> bool {
+        self.is_partial && (self.lacks_recent_times || !self.recent_times.is_empty())
+    }
+
     /// Improves an unknown `order`: a record that is later than all recent ones needs none of their keys.
     pub fn settle_order(&self, order: KeyOrder, stamp: KeyStamp) -> KeyOrder {
         let may_be_earlier = || self.has_later(stamp, |times| Some(times.record_ms));
