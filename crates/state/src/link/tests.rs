@@ -116,6 +116,13 @@ fn the_ids_of_a_topic_from_a_third_cluster_are_foreign_unless_its_registry_came_
 }
 
 #[test]
+fn an_opened_topic_gets_a_new_mirror_once_its_original_is_deleted() {
+    let mut controller = cluster(LEVEL);
+    assert_eq!(sync(&mut controller, 1, "chronik.mirror.origin=west", ""), BTreeMap::new());
+    assert!(controller.image().links().mirror(MIRROR).is_some());
+}
+
+#[test]
 fn patterns_choose_topics() {
     for (topics, exclude, name, is_included) in [
         ("*", "", "orders", true),

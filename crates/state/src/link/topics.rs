@@ -220,7 +220,7 @@ impl Controller {
                 has_foreign_ids: has_foreign_ids(topic),
             };
             let finding = match image.topic(&name) {
-                _ if topic.is_opened_from(image) => Some(Finding::Reversible),
+                _ if topic.is_opened_from(image) && topic.may_have_original(image) => Some(Finding::Reversible),
                 Some(taken) if !upheld(Rule::NamesAreNotMerged) => {
                     round.take(make_mirror(taken.id, &name, mirror));
                     None
@@ -283,6 +283,12 @@ impl SourceTopic {
 
     fn is_opened_from(&self, image: &Image) -> bool {
         self.own.get(ORIGIN_CONFIG).map(String::as_str) == image.cluster_id()
+    }
+
+    /// Returns whether this cluster still has a topic from which the source may have copied this one, with or without a prefix.
+    fn may_have_original(&self, image: &Image) -> bool {
+        let mut namesakes = self.name.char_indices().filter_map(|(start, _)| image.topic(&self.name[start..]));
+        namesakes.any(|topic| topic.mirror_link().is_none())
     }
 
     fn as_successor(&self, cluster_id: &str) -> Successor {
