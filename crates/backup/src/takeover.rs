@@ -1,5 +1,7 @@
 //! Hands a journal to another cluster by a seal, on an operator's command or at the start of an empty cluster.
 
+use std::time::Duration;
+
 use chronik_client::backup::JournalStatus;
 use chronik_client::{Cluster, Topics};
 use chronik_operations::backup_query::journal_status;
@@ -11,6 +13,7 @@ use chronik_tier::backup::journal::StoredEntry;
 use chronik_tier::backup::{Contents, Repository};
 use chronik_units::text::{harmless, listed};
 use chronik_units::time::{now_ms, rfc3339};
+use tokio::time::{Instant, sleep};
 
 use crate::catalogue::Catalogue;
 use crate::chain::Chain;
@@ -48,6 +51,7 @@ const NO_ROOM: &str = "The store is full, and the cluster must write a seal to i
                        the store, but delete no file of the backup: the node goes on by itself. Or replace \
                        `backup.restore_if_empty` with `backup.restore_from` and this URL, which writes nothing there, and set \
                        a new `backup.url`";
+const NOTICED_WITHIN: Duration = Duration::from_secs(10);
 /// An operator's takeover watches the journal for two heartbeats, within these bounds.
 const GUARD_MS: std::ops::RangeInclusive<i64> = 3_000..=180_000;
 
@@ -146,6 +150,17 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
     match own_status(repository, cluster).await {
         Some(status) if status.writer_id == Some(writer_id) => Ok(()),
         _ => refuse("which still writes it", WRITER_LIVES),
+    }
+}
+
+/// Waits a while for the cluster's writer to notice a takeover, so that its status no longer asks for one.
+pub async fn until_noticed(repository: &Repository, cluster: &Cluster) {
+    let began = Instant::now();
+    cluster.restart_deadline();
+    while began.elapsed() < NOTICED_WITHIN
+        && own_status(repository, cluster).await.is_some_and(|status| status.is_stopped)
+    {
+        sleep(Duration::from_millis(100)).await;
     }
 }
 

@@ -140,6 +140,7 @@ pub(super) async fn take_over(
     };
     confirm(cluster, &change, arguments.yes).await?;
     let seal = takeover::force(repository, &own).await?;
+    takeover::until_noticed(repository, cluster).await;
     Ok(Report::new("taken over")
         .with("from", owner)
         .with("by", own)
