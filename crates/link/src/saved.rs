@@ -34,7 +34,8 @@ pub(crate) fn describe(
         topic: topic.to_owned(),
         record: encoded(record),
     });
-    SavedState { fingerprint, metadata_index, can_restore: image.is_level_12(), tables_url, records: records.collect() }
+    let (records, predecessors) = (records.collect(), image.predecessors().map(str::to_owned).collect());
+    SavedState { fingerprint, metadata_index, can_restore: image.is_level_12(), tables_url, records, predecessors }
 }
 
 /// Decides the command of a restore. All of its records are taken, or none.

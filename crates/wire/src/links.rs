@@ -182,6 +182,9 @@ pub struct SavedState {
     /// As far as the caller may describe their topics.
     #[prost(message, repeated, tag = "5")]
     pub records: Vec<SavedRecord>,
+    /// The IDs of the clusters whose topics this one has restored under their names. Versions up to 0.20.5 send none.
+    #[prost(string, repeated, tag = "6")]
+    pub predecessors: Vec<String>,
 }
 
 /// One record of a [`SavedState`].

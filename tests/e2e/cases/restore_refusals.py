@@ -167,6 +167,8 @@ def the_successor_of_a_cluster_brings_back_no_revoked_acl(cx):
     journal.start().wait()
     assert "leaver" in journal.backups.run(*restore, code=REFUSED).error
     assert "leaver" in commands.run(cx, "backup", *restore[:-2], "--store", other, code=REFUSED).error
+    commands.run(cx, "topic", "delete", "pay", "--yes")
+    assert "leaver" in commands.run(cx, "backup", "restore", "--store", other, code=REFUSED).error
     journal.backups.run(*restore, "--allow-wider-access")
 
 
@@ -188,7 +190,7 @@ def a_takeover_names_what_was_not_restored(cx):
     destroy(cx, journal.nodes)
     journal.start().backups.run("restore", "pay", "--until", earlier)
     warning = journal.backups.run("take-over", "--yes", "-b", cx.bootstrap).error
-    assert "lacks its table `kept`" in warning, warning
+    assert "lacks its table `kept`" in warning and "take-over" not in commands.run(cx, "cluster", "status", code=None).out, warning
     point = re.search("later records of topic `pay`.*`(--until .*)`", warning)[1]
     journal.backups.run("restore", "pay", "--prefix", "later.", *point.split())
     equal(topic_values(cx, "later.pay"), ["paid", "later"])

@@ -74,7 +74,7 @@ pub(super) async fn check(
         restored: &restored,
         copies: &copies,
         is_own: maker == Maker::ThisCluster,
-        is_successor: maker == Maker::Predecessor,
+        is_successor: matches!(maker, Maker::Predecessor { .. }),
     };
     report(&comparison.exposures(&topics), options, summary, observer)?;
     // The restored ACLs may open topics that the user cannot see. In the own cluster, any further topic needs consent.
@@ -84,7 +84,7 @@ pub(super) async fn check(
     };
     let resources = resources(contents, &metadata, &hidden, is_own);
     let is_new =
-        maker != Maker::ThisCluster && options.is_whole() && acls.is_empty() && resources.other_topics.is_empty();
+        !maker.has_shared_topics() && options.is_whole() && acls.is_empty() && resources.other_topics.is_empty();
     // An automatic restore finds no ACLs but those of its own earlier run.
     if !is_new && options.automatic_number.is_none() && !mode.is_unknown() {
         check_grants(options, contents, acls, &resources, observer)?;

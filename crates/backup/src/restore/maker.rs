@@ -6,9 +6,9 @@ use chronik_tier::backup::{Repository, Summary};
 
 use crate::catalogue::Catalogue;
 use crate::chain::Chain;
-use crate::configs;
 use crate::error::Error;
 use crate::options::RestoreOptions;
+use crate::{configs, server_state};
 
 /// The restore stops at the first restored topic, which the first request mostly has.
 const TOPICS_PER_REQUEST: usize = 100;
@@ -17,7 +17,10 @@ const TOPICS_PER_REQUEST: usize = 100;
 pub(super) enum Maker {
     ThisCluster,
     /// This cluster has taken over its journal or its topics, and so may continue its users, ACLs and schemas.
-    Predecessor,
+    Predecessor {
+        /// This cluster has restored some of its topics.
+        is_restored: bool,
+    },
     OtherCluster,
 }
 
@@ -36,9 +39,16 @@ impl Maker {
         if options.automatic_number.is_some() {
             return Ok(Maker::OtherCluster);
         }
-        let is_predecessor = has_taken_journal(&cluster_id, summary, repository).await?
+        let state = server_state::ask(cluster, 0, &[]).await?;
+        let is_restored = state.is_some_and(|state| state.predecessors.contains(&summary.cluster_id))
             || has_restored_topics(&metadata, summary, cluster, repository).await;
-        Ok(if is_predecessor { Maker::Predecessor } else { Maker::OtherCluster })
+        let is_predecessor = is_restored || has_taken_journal(&cluster_id, summary, repository).await?;
+        Ok(if is_predecessor { Maker::Predecessor { is_restored } } else { Maker::OtherCluster })
+    }
+
+    /// Returns whether this cluster has had topics of the maker, so that it is not new even if it is empty.
+    pub(super) fn has_shared_topics(self) -> bool {
+        matches!(self, Maker::ThisCluster | Maker::Predecessor { is_restored: true })
     }
 
     /// Returns whether this cluster has itself removed each saved user, ACL or schema that it lacks.
@@ -56,8 +66,8 @@ async fn has_taken_journal(cluster_id: &str, summary: &Summary, repository: &Rep
         && (has_written(summary) || Catalogue::load(repository).await?.summaries.iter().any(has_written)))
 }
 
-/// Returns whether an earlier restore has brought back a topic of the backup under its name. That outlasts the points of the
-/// journal, and holds for any store.
+/// Returns whether an earlier restore has brought back a topic of the backup under its name. A restore by a version up to
+/// 0.20.5 has left no other trace.
 async fn has_restored_topics(
     metadata: &Metadata,
     summary: &Summary,

@@ -267,7 +267,7 @@ async fn reduce(
             let warned =
                 schema_ids::warn(cluster, has_live, repository, (saved, tail, maker), &mut contents.topics, observer);
             compared = Box::pin(warned).await;
-        } else if is_uncompared && has_live && maker == Maker::Predecessor {
+        } else if is_uncompared && has_live && matches!(maker, Maker::Predecessor { .. }) {
             compared = schema_ids::guard_uncompared(&contents.topics, "the backup has skipped them".to_owned());
         } else if is_uncompared && has_live {
             compared = Box::pin(schema_ids::guard_replaced(cluster, summary.point_ms, &contents.topics)).await;

@@ -14,6 +14,7 @@ mod lineage;
 pub mod liveness;
 pub mod order;
 pub mod point;
+mod predecessors;
 pub mod reach;
 pub mod readers;
 pub mod sources;

@@ -465,6 +465,7 @@ impl CreationPart<'_, '_> {
         self.sizes.resize(0, replicas.len());
         let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: name.clone() };
         self.records.extend(self.controller.image.mark_first_restore(configs));
+        self.records.extend(self.controller.image.mark_predecessor(&name, configs));
         self.records.push(Record::Topic(TopicRecord { topic_id, name }));
         self.records.extend(configs.iter().map(|(name, value)| {
             Record::Config(ConfigRecord { resource: resource.clone(), name: name.clone(), value: Some(value.clone()) })
