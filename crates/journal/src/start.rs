@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use chronik_backup::{Error, Observer, RestoreOptions, TransferOptions, restore, takeover};
 use chronik_client::{Cluster, ErrorCode};
-use chronik_log::mark::RESTORED_EMPTY;
 use chronik_state::backup::{AUTOMATIC, RESTORE_CONFIG};
 use chronik_state::metadata::topic_name::is_internal;
 use chronik_tier::backup::{BackupError, Manifest, Repository};
@@ -52,11 +51,7 @@ pub(crate) async fn restore_if_empty(
     repository: &Repository,
 ) -> Result<(), String> {
     // An operator has deleted this cluster's topics, and perhaps users and ACLs. A cluster with `restore_if_empty` owns the journal instead.
-    let (disk, data_dir) = (journal.node.storage.disk(), &journal.node.config.data_dir);
-    let mark_failed =
-        |error| format!("the file `restored-empty` in {} cannot be read or written: {error}", data_dir.display());
-    let was_restored = journal.node.metadata.image().has_restored_records()
-        || RESTORED_EMPTY.peek(disk, data_dir).map_err(mark_failed)?.is_some();
+    let was_restored = journal.node.metadata.image().has_restored_records();
     if journal.config.source.is_some() && was_restored && topics(journal) == Topics::None {
         info!(
             "the cluster was restored before, so `backup.restore_from` has no effect until a start on empty data directories"
@@ -79,10 +74,6 @@ pub(crate) async fn restore_if_empty(
         let refusal = is_done.as_ref().err().and_then(|error| remedy_for_refusal(error, is_borrowed));
         refusals = if refusal.is_some() { refusals + 1 } else { 0 };
         match is_done {
-            // The metadata records only the restore of a topic.
-            Ok(true) if is_borrowed && !journal.config.never_starts_empty && topics(journal) == Topics::None => {
-                return RESTORED_EMPTY.leave(disk, data_dir, 0).map_err(mark_failed);
-            }
             Ok(true) if !journal.config.never_starts_empty || topics(journal) != Topics::None => return Ok(()),
             Ok(true) if term.is_some() => {
                 let url = repository.store.url();

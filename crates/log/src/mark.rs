@@ -39,8 +39,6 @@ pub const JOURNAL_NOTE: Mark = Mark { name: "journal-note", magic: *b"CHKJNOTE" 
 pub const JOURNAL_REFUSED: Mark = Mark { name: "journal-refused", magic: *b"CHKJREFU" };
 /// Holds the time at which this node opened the topics of an incomplete restore.
 pub const RESTORE_INCOMPLETE: Mark = Mark { name: "restore-incomplete", magic: *b"CHKINCOM" };
-/// Says that the node has served clients after `backup.restore_from` had restored no topic.
-pub const RESTORED_EMPTY: Mark = Mark { name: "restored-empty", magic: *b"CHKREMPT" };
 /// Says that the directory is that of a member, to a pod whose manifest declares a single node.
 pub const IN_STATEFUL_SET: Mark = Mark { name: "in-stateful-set", magic: *b"CHKINSET" };
 /// Says that the node was removed after all its replicas had moved, so that the next pod may empty the directory.

@@ -23,8 +23,8 @@ from harness.tiering import (
 KEEPS_ALL, KEEPS_NOTHING = {"local.retention.bytes": "-2"}, {"local.retention.bytes": "1"}
 # The node lists the store only at its start.
 RARE_LISTINGS = {"log.retention.check.interval.ms": "600000"}
-node_case = case(RARE_LISTINGS, fresh=True, only_chronik=True, timeout_s=240)
-cluster_case = case(SETTINGS, nodes=3, only_chronik=True, timeout_s=300)
+node_case = case(RARE_LISTINGS, fresh=True, only_chronik=True, timeout_s=400)
+cluster_case = case(SETTINGS, nodes=3, only_chronik=True, timeout_s=400)
 
 
 def uploaded(cx, store, segments, replicas=None):
@@ -38,6 +38,15 @@ def index_of(part):
     return part.rsplit("/", 1)[0] + "/index"
 
 
+def notes(store):
+    return [key for key in store.keys("tiered/") if "/lost/" in key]
+
+
+def parts_with(topic, offset):
+    keys = topic.keys()
+    return [key for key in keys if key.endswith(".part") and value(offset) in topic.store.read(key)]
+
+
 def overwrite(store, key):
     intact = store.read(key)
     store.write(key, intact[:20] + b"bad sector" + intact[30:])
@@ -45,7 +54,8 @@ def overwrite(store, key):
 
 def expire(topic):
     topic.alter(KEEPS_NOTHING)
-    topic.until_tiered()
+    # A node that has failed to upload a segment pauses for up to four minutes.
+    topic.until(EARLIEST_LOCAL, lambda offset: offset >= topic.end - SEGMENT, timeout_s=260)
     topic.check()
 
 
@@ -94,12 +104,35 @@ def the_status_names_a_loss_over_a_restart_until_the_object_is_back(cx):
     intact = store.read(part := object_with(store, 50))
     store.delete(part)
     equal(topic.fetch(50)[0], STORAGE_ERROR)
-    eventually(lambda: any("/lost/" in key for key in topic.keys()), "the node notes the loss")
+    eventually(lambda: notes(store), "the node notes the loss")
     node.stop(), node.start()
     eventually(lambda: part in problem(node, "TIER_FAILING"), "the status names the object without a read")
     store.write(part, intact)
     eventually(lambda: not problem(node, "TIER_FAILING"), "the node finds the object without a read", timeout_s=60)
-    eventually(lambda: not any("/lost/" in key for key in topic.keys()), "the note is deleted")
+    eventually(lambda: not notes(store), "the note is deleted")
+
+
+@node_case
+def the_status_names_the_end_of_a_lost_part_until_the_partition_starts_there(cx):
+    store = Directory(cx)
+    node, topic = single_node(cx, store), TieredTopic(cx, store, KEEPS_ALL | {"segment.bytes": str(6 << 20)})
+    topic.write(700)
+    topic.until(LATEST_TIERED, lambda offset: offset > 0)
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
+    first = store.read(object_with(store, 0))
+    end = next(offset for offset in range(700) if value(offset) not in first)
+    store.delete(object_with(store, 0))
+    equal(topic.fetch(0)[0], STORAGE_ERROR)
+    eventually(lambda: notes(store), "the node notes the loss")
+    topic.delete_before(end - 1)
+    node.stop(), node.start()
+    eventually(lambda: f"before offset {end} " in problem(node, "TIER_FAILING"), "the status names the end of the part")
+    # A new client of librdkafka knows no leader yet.
+    cx.admin().list_topics(topic.name, 30)
+    topic.delete_before(end)
+    eventually(lambda: not problem(node, "TIER_FAILING") and not notes(store), "the loss has ended", timeout_s=60)
+    topic.check(end)
 
 
 def replicated(cx, store, segments, replicas):
@@ -120,9 +153,9 @@ def a_returning_follower_uploads_what_the_store_and_its_leader_lack(cx):
         topic.write(later)
         topic.alter(KEEPS_NOTHING)
         topic.until_tiered()
-        store.delete(next(key for key in topic.keys() if value(150) in store.read(key)))
+        store.delete(*parts_with(topic, 150))
         cluster[3].start()
-        eventually(lambda topic=topic: any(value(150) in store.read(key) for key in topic.keys() if key.endswith(".part")), "the follower uploads")
+        eventually(lambda topic=topic: parts_with(topic, 150), "the follower uploads")
         topic.check()
 
 
@@ -133,12 +166,14 @@ def a_follower_uploads_what_a_consumer_of_its_leader_has_missed(cx):
     topic.alter({"log.local.retention.bytes": "1"}, cluster[1])
     commands.run(cx, "topic", "set", topic.name, "--unset", "local.retention.bytes")
     topic.until_tiered()
-    store.delete(object_with(store, 150))
+    for offset in 50, 150, 250:
+        store.delete(object_with(store, offset))
     topic.until_readable(150)
+    eventually(lambda: parts_with(topic, 50) and parts_with(topic, 250), "the follower uploads the segments that nobody has read")
     eventually(lambda: not problem(cluster[1], "TIER_FAILING"), "nothing fails", timeout_s=60)
 
 
-@case(SETTINGS | {"transaction.state.log.num.partitions": "1"}, fresh=True, only_chronik=True, timeout_s=240)
+@case(SETTINGS | {"transaction.state.log.num.partitions": "1"}, fresh=True, only_chronik=True, timeout_s=400)
 def a_listing_leads_to_an_upload_with_the_aborted_transactions(cx):
     store = Directory(cx)
     node, topic = single_node(cx, store), TieredTopic(cx, store, KEEPS_ALL)

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::ids::{LogId, Offset};
-use chronik_state::tier::{PendingChecks, SegmentCheck, SegmentId, TieredSegment};
+use chronik_state::tier::{PendingChecks, RECHECK_MS, SegmentCheck, SegmentId, TieredSegment};
 use chronik_tier::segment::{Loss, Replacement, Retry, SegmentUpload, TierError, check, read_producers};
 use futures_util::FutureExt;
 use tokio::sync::Notify;
@@ -24,8 +24,8 @@ use super::work_queue::{Ended, WorkQueue};
 use crate::partition::Partition;
 use crate::tier_cache::Tiered;
 
-/// The pause between two checks of a lost segment.
-const RETRY_PAUSE: Duration = Duration::from_secs(15);
+/// Between two looks for the lost segments that are due.
+const TICK: Duration = Duration::from_millis(RECHECK_MS as u64 / 3);
 /// Replicas that upload a segment at the same time overwrite each other's state of the producers.
 const UPLOADS_MAX: usize = 3;
 
@@ -66,7 +66,7 @@ impl Checks {
 
 pub(super) async fn run(worker: Rc<Worker>) {
     let (mut queue, mut failures) = (WorkQueue::new(worker.tier.concurrency), BTreeMap::new());
-    let mut retries = interval(RETRY_PAUSE / 3);
+    let mut retries = interval(TICK);
     retries.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let attempt = |log| attempt(&worker, log, failures.get(&log).copied().unwrap_or(0)).boxed_local();
@@ -102,9 +102,14 @@ async fn attempt(worker: &Worker, log: LogId, failures: u32) -> Ended {
     let result = check.run(worker).await;
     let SegmentCheck { segment, missed_offset, .. } = check.wanted;
     // Retention may delete the segment at any time.
-    match if check.is_live() { result } else { Ok(None) } {
-        Ok(None) => {
-            checks.change(log, |pending| pending.on_found(&check.wanted));
+    match if check.is_live() { result } else { Ok(Finding::Intact) } {
+        Ok(finding @ (Finding::Intact | Finding::Mended)) => {
+            check.partition.with_local(|local| {
+                checks.change(log, |pending| match finding {
+                    Finding::Mended => pending.on_mended(&check.wanted, &check.tiered.log, local),
+                    _ => pending.on_found(&check.wanted),
+                });
+            });
             clear_failure();
             if let Some(offset) = missed_offset {
                 board.note_readable(log, segment.end_offset);
@@ -112,12 +117,12 @@ async fn attempt(worker: &Worker, log: LogId, failures: u32) -> Ended {
                 set_note(worker, log, offset, false).await;
             }
         }
-        Ok(Some(Loss { offset, cause })) => {
+        Ok(Finding::Lost(Loss { offset, cause, .. })) => {
             board.note(log, TierWork::Check, Some(&cause));
-            let retry_ms = steady_ms() + RETRY_PAUSE.as_millis() as i64;
             check.partition.with_local(|local| {
-                checks
-                    .change(log, |pending| pending.on_loss(&check.wanted, offset, &check.tiered.log, local, retry_ms));
+                checks.change(log, |pending| {
+                    pending.on_loss(&check.wanted, offset, &check.tiered.log, local, steady_ms())
+                });
             });
             set_note(worker, log, offset, true).await;
         }
@@ -135,11 +140,14 @@ pub(super) async fn before_restart(worker: &Worker, partition: &Arc<Partition>, 
     let stable_offset = partition.last_stable_offset();
     for wanted in partition.with_local(|local| tiered.log.checks_before_restart(local, stable_offset)) {
         let check = Check { partition: Arc::clone(partition), tiered: Arc::clone(tiered), wanted };
-        if let Ok(Some(Loss { cause, .. })) | Err(cause) = check.run(worker).await
+        let (result, offset) = (check.run(worker).await, wanted.offset);
+        if let Ok(Finding::Lost(Loss { cause, .. })) | Err(cause) = &result
             && check.is_live()
         {
-            let offset = wanted.offset;
-            return warn!(partition = %partition.id, offset, "the replica drops old records that it has not found in the store: {cause}");
+            warn!(partition = %partition.id, offset, "the replica drops old records that it has not found in the store: {cause}");
+        }
+        if result.is_err() {
+            return;
         }
     }
 }
@@ -153,6 +161,13 @@ fn next_check(worker: &Worker, log: LogId) -> Option<Check> {
     Some(Check { partition, tiered, wanted: wanted? })
 }
 
+enum Finding {
+    Intact,
+    /// The replica has uploaded the segment again.
+    Mended,
+    Lost(Loss),
+}
+
 struct Check {
     partition: Arc<Partition>,
     tiered: Arc<Tiered>,
@@ -164,19 +179,21 @@ impl Check {
         self.partition.tiered_log().contains(self.wanted.segment.id)
     }
 
-    /// Returns a loss that the replica has not mended.
-    async fn run(&self, worker: &Worker) -> Result<Option<Loss>, TierError> {
-        let Some(lost) = self.look(worker).await?.filter(|_| self.is_live()) else { return Ok(None) };
+    async fn run(&self, worker: &Worker) -> Result<Finding, TierError> {
+        let Some(lost) = self.look(worker).await?.filter(|_| self.is_live()) else { return Ok(Finding::Intact) };
         // A store without this cluster's `owner` may be a wrong one, or not mounted.
         claim(worker, worker.manager.metadata.image().tier()).await?;
         let (SegmentCheck { segment, offset, is_local, .. }, loss) = (self.wanted, lost.cause.to_string());
-        let end_offset = segment.end_offset;
+        let end_offset = lost.end_offset;
         if !is_local {
-            return Ok(Some(Loss { cause: TierError::LostRecords { loss, end_offset }, ..lost }));
+            return Ok(Finding::Lost(Loss { cause: TierError::LostRecords { loss, end_offset }, ..lost }));
         }
         for _ in 0..UPLOADS_MAX {
             if let Err(reason) = self.replace(worker).await {
-                return Ok(Some(Loss { cause: TierError::LastCopy { loss, reason, offset, end_offset }, ..lost }));
+                return Ok(Finding::Lost(Loss {
+                    cause: TierError::LastCopy { loss, reason, offset, end_offset },
+                    ..lost
+                }));
             }
             let producers = read_producers(&worker.store, &self.tiered.directory, &segment).await;
             if !producers.is_err_and(|error| error.is_loss()) {
@@ -184,7 +201,7 @@ impl Check {
             }
         }
         warn!(partition = %self.partition.id, end_offset, "the store had lost records, and the node has uploaded them again: {loss}");
-        self.look(worker).await
+        Ok(self.look(worker).await?.map_or(Finding::Mended, Finding::Lost))
     }
 
     async fn look(&self, worker: &Worker) -> Result<Option<Loss>, TierError> {

@@ -59,7 +59,7 @@ async fn load(worker: Rc<Worker>, log: LogId, directory: Arc<str>, item: Item) {
             // A replica may have uploaded the segment again.
             worker.tier.cache.forget_index(log, item.segment.id);
         }
-        if is_lost {
+        if loaded.as_ref().is_err_and(TierError::is_loss) {
             worker.checks.suspect(log, &item.segment, item.end_offset().min(item.segment.end_offset) - 1);
         }
     }

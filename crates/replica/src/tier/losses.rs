@@ -35,21 +35,38 @@ async fn read_notes(worker: &Worker) -> Result<(), TierError> {
             continue;
         };
         let tiered = image.tier().log(log).filter(|_| image.tier().generation(log.topic) == Some(generation));
-        if is_dead_topic(&image, log.topic, generation) || tiered.is_some_and(|tiered| offset < tiered.start_offset()) {
-            worker.store.delete(&object.key).await?;
-        } else if let Some(segment) = tiered.and_then(|tiered| tiered.segments_from(offset).next()) {
+        let segment =
+            tiered.and_then(|tiered| tiered.segments_from(offset).next()).filter(|it| it.id.base_offset <= offset);
+        // The records behind a deleted one may be lost with it.
+        let is_deleted = segment.is_none() && tiered.is_some_and(|tiered| offset < tiered.start_offset());
+        let is_mended = worker.mended_notes.borrow().contains(&object.key);
+        if is_mended || is_deleted || is_dead_topic(&image, log.topic, generation) {
+            delete_note(worker, object.key).await;
+        } else if let Some(segment) = segment {
             worker.checks.suspect(log, segment, offset);
         }
     }
     Ok(())
 }
 
-/// Writes or deletes the note of a record. After a failure, the next check of that record tries again.
+/// Writes or deletes the note of a record. If the write fails, the next check of that record tries again.
 pub(super) async fn set_note(worker: &Worker, log: LogId, offset: Offset, is_lost: bool) {
     let Some(key) = names::loss(worker.manager.metadata.image().tier(), log, offset) else { return };
-    let result =
-        if is_lost { worker.store.put_same(&key, Bytes::new()).await } else { worker.store.delete(&key).await };
-    if let Err(error) = result {
-        debug!(key, "the note of a lost record cannot be changed: {error}");
+    if !is_lost {
+        return delete_note(worker, key).await;
+    }
+    worker.mended_notes.borrow_mut().remove(&key);
+    if let Err(error) = worker.store.put_same(&key, Bytes::new()).await {
+        debug!(key, "the note of a lost record cannot be written: {error}");
+    }
+}
+
+async fn delete_note(worker: &Worker, key: String) {
+    match worker.store.delete(&key).await {
+        Ok(()) => _ = worker.mended_notes.borrow_mut().remove(&key),
+        Err(error) => {
+            debug!(key, "the note of a lost record cannot be deleted: {error}");
+            worker.mended_notes.borrow_mut().insert(key);
+        }
     }
 }

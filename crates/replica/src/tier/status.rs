@@ -166,7 +166,9 @@ impl Board {
         self.failures.lock().retain(|(log, work), failure| {
             // No success follows the failure of an upload whose records were deleted.
             let is_wanted = due.binary_search(log).is_ok() || (failure.is_local && uploading.contains(log));
-            steady_ms() - failure.at_ms < FAILURE_SHOWN_MS && (*work != TierWork::Upload || is_wanted)
+            // The next check of a loss can be minutes away, and its task ends the failure.
+            let is_shown = steady_ms() - failure.at_ms < FAILURE_SHOWN_MS || *work == TierWork::Check;
+            is_shown && (*work != TierWork::Upload || is_wanted)
         });
     }
 }

@@ -1,5 +1,7 @@
 //! The threads of tiering.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -33,6 +35,8 @@ pub(super) struct Worker {
     pub(super) budget: Arc<UploadBudget>,
     pub(super) upload_wanted: Notify,
     pub(super) checks: check::Checks,
+    /// The keys of the notes of lost records that no longer hold, and that the store has not deleted.
+    pub(super) mended_notes: RefCell<BTreeSet<String>>,
     pub(super) copies: copies::Copies,
 }
 
@@ -133,6 +137,7 @@ async fn run(
         uploader,
         upload_wanted: Notify::new(),
         checks: Default::default(),
+        mended_notes: Default::default(),
         copies: Default::default(),
     });
     let mut tasks = JoinSet::new();

@@ -7,12 +7,17 @@ use super::{LocalLog, SegmentId, Span, TieredLog, TieredSegment};
 use crate::ids::{Offset, TimestampMs};
 use crate::rule::{Rule, upheld};
 
+/// The pause before a replica checks a lost segment again.
+pub const RECHECK_MS: i64 = 15_000;
+/// That pause doubles up to so many times while the replica fails to upload the segment, because each attempt reads all of it.
+const DOUBLINGS_MAX: u32 = 4;
+
 /// The records of a segment that a replica has read from its disk, before it uploads them again.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LocalCopy {
     /// The size of their batches.
     pub bytes: u64,
-    /// A batch has no records, like one that stands for given-up offsets.
+    /// A batch without records stands for more than markers and aborted records, so it may stand for given-up offsets.
     pub has_filler: bool,
 }
 
@@ -57,6 +62,7 @@ struct Suspect {
     missed_offset: Option<Offset>,
     /// The time of the next check, once a check has confirmed the loss.
     retry_ms: Option<TimestampMs>,
+    failed_uploads: u32,
 }
 
 /// The records of a segment from `offset` to its end. Only a replica with the whole segment can upload it again, so it looks
@@ -65,7 +71,9 @@ struct Suspect {
 pub struct SegmentCheck {
     pub segment: TieredSegment,
     pub offset: Offset,
-    /// A node has failed to read this record. The check begins with it, and a listing is not enough.
+    /// The start of the partition.
+    pub start_offset: Offset,
+    /// A node has failed to read this record, which may be deleted by now. The check begins with it, and a listing is not enough.
     pub missed_offset: Option<Offset>,
     /// The replica has the end of the segment on its disk.
     pub is_local: bool,
@@ -78,7 +86,14 @@ impl TieredLog {
     pub fn checks_before_restart(&self, local: LocalLog<'_>, stable_offset: Offset) -> Vec<SegmentCheck> {
         let check = |segment: &TieredSegment| {
             let offset = self.replacement(segment, local, stable_offset)?.base_offset;
-            Some(SegmentCheck { segment: *segment, offset, missed_offset: None, is_local: true, is_expired: false })
+            Some(SegmentCheck {
+                segment: *segment,
+                offset,
+                start_offset: self.start_offset(),
+                missed_offset: None,
+                is_local: true,
+                is_expired: false,
+            })
         };
         let segments = self.segments_from(local.start_offset);
         segments.take_while(|segment| segment.end_offset <= local.end_offset).filter_map(check).collect()
@@ -122,12 +137,13 @@ impl PendingChecks {
         let from = start_offset.max(log.checked_until(self.found(start_offset)));
         let expired = log.segments_from(from).next().filter(|_| from < self.expired_until);
         let suspect = |segment: &TieredSegment| self.suspects.get(&segment.end_offset).copied().unwrap_or_default();
-        let mut candidates = expired.into_iter().chain(self.suspects.keys().filter_map(|end| log.segment_before(*end)));
-        let segment = *candidates.find(|segment| suspect(segment).retry_ms.is_none_or(|at| at <= now_ms))?;
+        let candidates = expired.into_iter().chain(self.suspects.keys().filter_map(|end| log.segment_before(*end)));
+        let due = candidates.filter(|segment| suspect(segment).retry_ms.is_none_or(|at| at <= now_ms));
+        let segment = *due.min_by_key(|segment| suspect(segment).retry_ms)?;
         let (is_local, is_expired) = (is_local(segment.end_offset), expired == Some(&segment));
         let offset = segment.id.base_offset.max(if is_local { start_offset } else { log.start_offset() });
-        let missed_offset = suspect(&segment).missed_offset.map(|missed| missed.max(log.start_offset()));
-        Some(SegmentCheck { segment, offset, missed_offset, is_local, is_expired })
+        let missed_offset = suspect(&segment).missed_offset;
+        Some(SegmentCheck { segment, offset, start_offset: log.start_offset(), missed_offset, is_local, is_expired })
     }
 
     /// The store has shown the records, perhaps after their upload.
@@ -143,24 +159,37 @@ impl PendingChecks {
         }
     }
 
-    /// The store lacks the record at `offset`, and the replica has not uploaded it. After its first loss it also checks the later
-    /// segments on its disk, which may be lost too.
+    /// The replica has uploaded a lost segment again.
+    pub fn on_mended(&mut self, check: &SegmentCheck, log: &TieredLog, local: LocalLog<'_>) {
+        self.suspect_others(check, log, local);
+        self.on_found(check);
+    }
+
+    /// After a first loss the replica checks all segments on its disk, because the same cause may have taken them too.
+    fn suspect_others(&mut self, check: &SegmentCheck, log: &TieredLog, local: LocalLog<'_>) {
+        if self.has_loss() || self.suspects.values().any(|suspect| suspect.missed_offset.is_none()) {
+            return;
+        }
+        let local = log.segments_from(local.start_offset).take_while(|segment| segment.end_offset <= local.end_offset);
+        for segment in local.filter(|segment| **segment != check.segment) {
+            self.suspects.entry(segment.end_offset).or_default();
+        }
+    }
+
+    /// The store lacks the record at `offset`, and the replica has not uploaded it.
     pub fn on_loss(
         &mut self,
         check: &SegmentCheck,
         offset: Offset,
         log: &TieredLog,
         local: LocalLog<'_>,
-        retry_ms: TimestampMs,
+        now_ms: TimestampMs,
     ) {
-        if !self.has_loss() {
-            let later = log.segments_from(check.segment.end_offset.max(local.start_offset));
-            for segment in later.take_while(|segment| segment.end_offset <= local.end_offset) {
-                self.suspects.entry(segment.end_offset).or_default();
-            }
-        }
-        self.suspects
-            .insert(check.segment.end_offset, Suspect { missed_offset: Some(offset), retry_ms: Some(retry_ms) });
+        self.suspect_others(check, log, local);
+        let suspect = self.suspects.entry(check.segment.end_offset).or_default();
+        let retry_ms = Some(now_ms + (RECHECK_MS << suspect.failed_uploads));
+        let failed_uploads = if check.is_local { DOUBLINGS_MAX.min(suspect.failed_uploads + 1) } else { 0 };
+        *suspect = Suspect { missed_offset: Some(offset), retry_ms, failed_uploads };
     }
 }
 
@@ -173,16 +202,25 @@ mod tests {
         TieredSegment { id: SegmentId::new(base, 0, 1), end_offset: base + 10, ..Default::default() }
     }
 
+    fn six_segments() -> (TieredLog, LeaderEpochs) {
+        let mut log = TieredLog::default();
+        (0..6).for_each(|number| log.push(segment(number * 10), &[]));
+        (log, LeaderEpochs::default())
+    }
+
+    fn local(epochs: &LeaderEpochs) -> LocalLog<'_> {
+        LocalLog { start_offset: 25, end_offset: 60, high_watermark: 60, epochs }
+    }
+
     /// Returns the bases of the segments that a replica checks at `now_ms`, if it cannot upload those of `lost`. Then follows
     /// the base of the last one that it may delete.
     fn run(pending: &mut PendingChecks, now_ms: TimestampMs, lost: &[Offset]) -> (Vec<Offset>, Option<Offset>) {
-        let (mut log, epochs) = (TieredLog::default(), LeaderEpochs::default());
-        (0..6).for_each(|number| log.push(segment(number * 10), &[]));
-        let local = LocalLog { start_offset: 25, end_offset: 60, high_watermark: 60, epochs: &epochs };
+        let (log, epochs) = six_segments();
+        let local = local(&epochs);
         let checked = Vec::from_iter(core::iter::from_fn(|| {
             let check = pending.next(&log, local, now_ms)?;
             match lost.contains(&check.segment.id.base_offset) {
-                true => pending.on_loss(&check, check.offset, &log, local, now_ms + 10),
+                true => pending.on_loss(&check, check.offset, &log, local, now_ms),
                 false => pending.on_found(&check),
             }
             Some(check.segment.id.base_offset)
@@ -195,9 +233,12 @@ mod tests {
         let mut pending = PendingChecks::default();
         pending.on_deletion(Some(45));
         assert_eq!(run(&mut pending, 0, &[20]), (vec![20, 30, 40, 50], None));
-        assert_eq!([run(&mut pending, 9, &[20]), run(&mut pending, 10, &[20])], [(vec![], None), (vec![20], None)]);
+        assert_eq!(
+            [RECHECK_MS - 1, RECHECK_MS, 3 * RECHECK_MS - 1].map(|now_ms| run(&mut pending, now_ms, &[20]).0),
+            [vec![], vec![20], vec![]]
+        );
         assert!(pending.has_loss());
-        assert_eq!(run(&mut pending, 20, &[]), (vec![20, 30, 40], Some(40)));
+        assert_eq!(run(&mut pending, 3 * RECHECK_MS, &[]), (vec![20, 30, 40], Some(40)));
         assert!(!pending.has_loss());
     }
 
@@ -207,7 +248,7 @@ mod tests {
         pending.on_deletion(Some(40));
         assert_eq!(run(&mut pending, 0, &[]), (vec![20, 30], Some(30)));
         pending.suspect(&segment(30), 33);
-        assert_eq!(run(&mut pending, 0, &[30]), (vec![20, 30, 40, 50], Some(20)));
+        assert_eq!(run(&mut pending, 0, &[30]), (vec![20, 30, 20, 40, 50], Some(20)));
     }
 
     #[test]
@@ -216,7 +257,22 @@ mod tests {
         [0, 10].into_iter().for_each(|base| pending.suspect(&segment(base), base));
         assert_eq!(run(&mut pending, 0, &[0, 10]), (vec![0, 20, 30, 40, 50], None));
         pending.on_deletion(Some(30));
-        assert_eq!(run(&mut pending, 10, &[0, 10]), (vec![20, 0], Some(20)));
+        assert_eq!(run(&mut pending, RECHECK_MS, &[0, 10]), (vec![20, 0], Some(20)));
+    }
+
+    #[test]
+    fn a_mended_loss_makes_the_replica_check_its_other_segments_once() {
+        let (mut pending, (log, epochs)) = (PendingChecks::default(), six_segments());
+        pending.suspect(&segment(30), 33);
+        let mended = Vec::from_iter(
+            core::iter::from_fn(|| {
+                let check = pending.next(&log, local(&epochs), 0)?;
+                pending.on_mended(&check, &log, local(&epochs));
+                Some(check.segment.id.base_offset)
+            })
+            .take(9),
+        );
+        assert_eq!(mended, [30, 20, 40, 50]);
     }
 
     #[test]

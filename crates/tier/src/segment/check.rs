@@ -11,6 +11,8 @@ use crate::Store;
 /// A record that the store lacks.
 pub struct Loss {
     pub offset: Offset,
+    /// The end of the records that are lost with it.
+    pub end_offset: Offset,
     /// Names the object.
     pub cause: TierError,
 }
@@ -21,23 +23,25 @@ pub struct Loss {
 pub async fn check(
     store: &Store,
     partition: &str,
-    SegmentCheck { segment, offset, missed_offset, .. }: SegmentCheck,
+    SegmentCheck { segment, offset, start_offset, missed_offset, .. }: SegmentCheck,
     budget: &UploadBudget,
 ) -> Result<Option<Loss>, TierError> {
-    let loss_at =
-        |offset, cause: TierError| if cause.is_loss() { Ok(Some(Loss { offset, cause })) } else { Err(cause) };
+    let found = |loss: Loss| if loss.cause.is_loss() { Ok(Some(loss)) } else { Err(loss.cause) };
     let index = match read_index(store, partition, &segment).await {
         Ok(index) => index,
-        Err(cause) => return loss_at(missed_offset.unwrap_or(offset), cause),
+        Err(cause) => {
+            return found(Loss { offset: missed_offset.unwrap_or(offset), end_offset: segment.end_offset, cause });
+        }
     };
     let directory = names::segment(partition, segment.id);
     let sizes = BTreeMap::from_iter(store.list(&directory).await?.into_iter().map(|it| (it.key, it.size_bytes)));
-    let missed = missed_offset.and_then(|missed| index.chunks_from(missed).first());
+    let missed = missed_offset.and_then(|missed| index.chunks_from(missed.max(start_offset)).first());
     for entry in missed.into_iter().chain(index.chunks_from(offset).iter().filter(|entry| Some(*entry) != missed)) {
         let key = names::part(&directory, entry.part);
-        let read = match sizes.get(&key) {
-            Some(size) if *size < u64::from(entry.position) + entry.bytes() as u64 => Err(TierError::Damaged(key)),
-            Some(_) if missed_offset.is_none() && !store.is_directory() => Ok(()),
+        let is_long_enough = sizes.get(&key).map(|size| *size >= u64::from(entry.position) + entry.bytes() as u64);
+        let read = match is_long_enough {
+            Some(false) => Err(TierError::Damaged(key)),
+            Some(true) if missed_offset.is_none() && !store.is_directory() => Ok(()),
             // Some stores list a new object late.
             _ => {
                 let _memory = budget.reserve(entry.bytes()).await;
@@ -45,7 +49,9 @@ pub async fn check(
             }
         };
         if let Err(cause) = read {
-            return loss_at(missed_offset.filter(|_| Some(entry) == missed).unwrap_or(entry.end_offset - 1), cause);
+            let last = index.chunks.iter().rfind(|last| last.part == entry.part && is_long_enough != Some(true));
+            let offset = missed_offset.filter(|_| Some(entry) == missed).unwrap_or(entry.end_offset - 1);
+            return found(Loss { offset, end_offset: last.unwrap_or(entry).end_offset, cause });
         }
     }
     Ok(None)

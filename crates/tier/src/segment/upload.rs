@@ -140,7 +140,8 @@ impl SegmentUpload {
             }
             let path = || self.log.id().to_string().into();
             let bytes = read.to_vec().map_err(|source| ReadError::Io { path: path(), source })?;
-            copy.has_filler |= batches(&bytes).flatten().any(|batch| batch.record_count() == 0);
+            copy.has_filler |=
+                batches(&bytes).flatten().any(|batch| batch.record_count() == 0 && !batch.is_marker_filler());
             (copy.bytes, offset) = (copy.bytes + read.bytes as u64, read.next_offset);
             tokio::task::yield_now().await;
         }
