@@ -169,6 +169,7 @@ impl Controller {
                     (source.cluster_id, source.topic_id) = (successor.cluster_id.clone(), successor.topic_id);
                     partitions = successor.partitions;
                 }
+                let has_foreign_ids = mirror.has_foreign_ids && source.topic_id == mirror.source.topic_id;
                 self.replace(
                     topic,
                     *new_id,
@@ -179,7 +180,7 @@ impl Controller {
                         since_ms,
                         was_compacted: false,
                         source_has_registry_copy: false,
-                        has_foreign_ids: false,
+                        has_foreign_ids,
                     },
                 )
             }

@@ -1,10 +1,13 @@
 //! The schemas of a mirror. The copy of a schema registry keeps the names of the source, and a mirror may have a prefix.
 
-use super::mirror::Mirror;
+use alloc::vec::Vec;
+
+use super::mirror::{LinkRecord, Mirror};
 use super::topics::SourceTopic;
 use super::{MIRROR_CONFIG, ORIGIN_CONFIG};
 use crate::backup::RESTORE_CONFIG;
 use crate::metadata::Image;
+use crate::metadata::record::Record;
 use crate::metadata::schemas::SCHEMAS_TOPIC;
 
 impl Image {
@@ -32,10 +35,20 @@ impl Image {
         })
     }
 
-    /// Returns whether the source has another registry than the one that `link` has copied. A restored one counts as the same.
-    pub(super) fn has_replaced_registry(&self, link: &str, registry: &SourceTopic) -> bool {
-        let copy = self.mirror_named(SCHEMAS_TOPIC).filter(|copy| copy.source.link == link && !copy.phase.is_open());
+    /// Returns whether a source has another registry than the one that this cluster copies from it. A restored one counts as the same.
+    pub(super) fn has_replaced_registry(&self, cluster_id: &str, registry: &SourceTopic) -> bool {
+        let copy = self
+            .mirror_named(SCHEMAS_TOPIC)
+            .filter(|copy| copy.source.cluster_id == cluster_id && !copy.phase.is_open());
         copy.is_some_and(|copy| !copy.source.accepts_id(registry.id.0)) && !registry.own.contains_key(RESTORE_CONFIG)
+    }
+
+    /// Returns the records that mark the IDs in all copies from such a source as foreign, also in the opened ones.
+    pub(super) fn distrust_ids_of(&self, cluster_id: &str) -> Vec<Record> {
+        let copies = self.links().mirrors().filter(|(_, mirror)| mirror.source.cluster_id == cluster_id);
+        let trusted = copies.filter(|(_, mirror)| !mirror.has_foreign_ids && mirror.source.topic != SCHEMAS_TOPIC);
+        let distrusted = |mirror: &Mirror| Some(Mirror { has_foreign_ids: true, ..mirror.clone() });
+        trusted.map(|(topic, mirror)| Record::Link(LinkRecord::Mirror { topic, mirror: distrusted(mirror) })).collect()
     }
 
     /// Returns whether a source has opened `topic` from a cluster of whose registry its own `registry` is no copy.

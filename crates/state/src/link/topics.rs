@@ -141,13 +141,17 @@ impl Controller {
         let has_registry_copy = by_name.get(SCHEMAS_TOPIC).is_some_and(|registry| {
             registry.is_opened_from(image) || (has_original && registry.own.contains_key(MIRROR_CONFIG))
         });
+        let registry = by_name.get(SCHEMAS_TOPIC).filter(|_| !is_refused);
+        let is_replaced = registry.is_some_and(|registry| image.has_replaced_registry(&source.cluster_id, registry))
+            && !waiting.contains_key(SCHEMAS_TOPIC);
         let has_foreign_ids = |topic: &SourceTopic| {
-            let registry = by_name.get(SCHEMAS_TOPIC).filter(|_| !is_refused && !topic.is_internal);
-            registry.is_some_and(|registry| {
-                (image.has_replaced_registry(link, registry) && !waiting.contains_key(SCHEMAS_TOPIC))
-                    || image.has_third_registry(topic, registry)
-            })
+            !topic.is_internal
+                && (is_replaced || registry.is_some_and(|registry| image.has_third_registry(topic, registry)))
         };
+        let records = if is_replaced { image.distrust_ids_of(&source.cluster_id) } else { Vec::new() };
+        if !records.is_empty() {
+            return Decision { records, reply: findings };
+        }
         for (topic, mirror) in image.mirrors_of(link) {
             let found = by_name.get(&*mirror.source.topic);
             // A link that reaches this cluster finds the mirror itself, which `link resync` must not take for a source.
