@@ -50,16 +50,16 @@ pub(crate) async fn restore_if_empty(
     cluster: &Cluster,
     repository: &Repository,
 ) -> Result<(), String> {
-    // An operator has deleted this cluster's topics, and perhaps users and ACLs. A cluster with `restore_if_empty` owns the journal instead.
-    let was_restored = journal.node.metadata.image().has_restored_records();
-    if journal.config.source.is_some() && was_restored && topics(journal) == Topics::None {
-        info!(
-            "the cluster was restored before, so `backup.restore_from` has no effect until a start on empty data directories"
-        );
-        return Ok(());
-    }
     let (began, mut warned, mut refusals) = (Instant::now(), None::<Instant>, 0);
     loop {
+        // An operator has deleted this cluster's topics, and perhaps users and ACLs. A cluster with `restore_if_empty` owns the journal instead.
+        let was_restored = journal.node.metadata.image().has_restored_records();
+        if journal.config.source.is_some() && was_restored && topics(journal) == Topics::None {
+            info!(
+                "the cluster was restored before, so `backup.restore_from` has no effect until a start on empty data directories"
+            );
+            return Ok(());
+        }
         let term = journal.leading_term();
         let is_done = match (topics(journal), term) {
             (Topics::InUse, _) => Ok(true),
@@ -202,6 +202,10 @@ async fn restore(journal: &Journal, cluster: &Cluster, repository: &Repository) 
     let Manifest { summary, contents } = restore::run(&options, cluster, repository, &observer).await?.manifest;
     if let Some(reason) = &summary.inexact {
         observer.remark(&harmless(&format!("warning: transactions may be restored in part: {reason}")));
+    }
+    // The metadata has no trace of a restore without topics, which the next start would repeat.
+    if journal.config.source.is_some() && !journal.config.never_starts_empty && contents.topics.is_empty() {
+        restore::mark_restored(cluster).await?;
     }
     let lacks: Vec<String> = summary.lacks.iter().map(|line| harmless(line)).collect();
     observer.faults.note(lacks, observer.warnings.take());

@@ -40,6 +40,10 @@ pub(crate) fn describe(
 
 /// Decides the command of a restore. All of its records are taken, or none.
 pub(crate) fn restore(controller: &Controller, command: &LinkCommand) -> Decision<Vec<Result<bool, MetadataError>>> {
+    // The restore has had no topics.
+    if command.reports.is_empty() && !command.dry_run {
+        return Decision { reply: vec![Ok(false)], records: Vec::from_iter(controller.image().mark_restore()) };
+    }
     let saved: Result<Vec<_>, _> = command.reports.iter().map(|report| codec::decode(&report.record)).collect();
     let unreadable = |_| MetadataError::InvalidRequest("The state of a mirror or table is of a later version.".into());
     let names = command.topics.iter().map(|topic| topic.name.as_str()).collect();

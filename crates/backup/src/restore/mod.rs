@@ -54,6 +54,8 @@ use crate::error::Error;
 use crate::progress::Observer;
 use crate::protection::Live;
 
+pub use state::mark_restored;
+
 /// The result of [`run`].
 pub struct Restored {
     /// Reduced to the restored contents under their new names.

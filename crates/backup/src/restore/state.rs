@@ -137,6 +137,18 @@ pub(super) async fn write(cluster: &Cluster, records: &[StateRecord], dry_run: b
     Ok(())
 }
 
+/// Makes the metadata of a cluster say that a restore has run, although it has created no topic. An earlier version ignores that.
+pub async fn mark_restored(cluster: &Cluster) -> Result<(), Error> {
+    let command = LinkCommand { action: Action::Restore.into(), ..LinkCommand::default() };
+    patiently(cluster, async || {
+        let result = links::command(cluster, &command).await?.and_then(|mut reply| reply.results.pop());
+        // The cluster's level has no such command.
+        let refusal = result.filter(|result| result.error_code != i32::from(ErrorCode::InvalidRequest.code()));
+        refusal.map_or(Ok(()), |it| check("record the restore", it.error_code as i16, Some(it.error_message.as_str())))
+    })
+    .await
+}
+
 fn has(target: &SavedState, kind: &str, topic: &str) -> bool {
     target.records.iter().any(|record| record.kind == kind && record.topic == topic)
 }

@@ -18,14 +18,19 @@ use crate::metadata::{Controller, Image};
 const RESTORED: &str = "restored.records";
 
 impl Image {
-    /// Returns whether a restore has ever created a topic. Its records may carry the ids of another registry.
+    /// Returns whether a restore has ever created a topic, or `backup.restore_from` has run. Its records may carry the ids of another registry.
     pub fn has_restored_records(&self) -> bool {
         self.feature_level(RESTORED) > 0
     }
 
     /// Returns the record that marks the cluster, if a new topic with these `configs` belongs to its first restore.
     pub(super) fn mark_first_restore(&self, configs: &ConfigMap) -> Option<Record> {
-        let is_first = configs.contains_key(RESTORE_CONFIG) && !self.has_restored_records();
+        configs.contains_key(RESTORE_CONFIG).then(|| self.mark_restore())?
+    }
+
+    /// Returns the record that marks the cluster, unless it has had a restore before.
+    pub fn mark_restore(&self) -> Option<Record> {
+        let is_first = !self.has_restored_records();
         is_first.then(|| Record::FeatureLevel(FeatureLevelRecord { name: RESTORED.into(), level: 1 }))
     }
 
