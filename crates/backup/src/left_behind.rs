@@ -7,6 +7,7 @@ use chronik_client::{Cluster, Metadata, OffsetQuery};
 use chronik_operations::acls::{known_acl, read_stored};
 use chronik_operations::configs::TOPIC;
 use chronik_operations::quotas::read_quotas;
+use chronik_state::backup::RESTORE_CONFIG;
 use chronik_tier::backup::{Contents, Topic};
 
 use crate::point::{id_of, parse_id};
@@ -98,4 +99,17 @@ pub(super) async fn shorter<'a>(cluster: &Cluster, saved: impl Iterator<Item = &
     let shorter =
         ends.iter().filter(|(name, index, end_offset)| live_end(name, *index).is_some_and(|live| live < *end_offset));
     BTreeSet::from_iter(shorter.map(|(name, ..)| *name)).into_iter().collect()
+}
+
+/// Returns the names of the `saved` topics that a restore into the cluster has begun and not finished.
+pub(super) async fn unfinished<'a>(cluster: &Cluster, metadata: &Metadata, saved: &'a [Topic]) -> Vec<&'a str> {
+    let names =
+        Vec::from_iter(saved.iter().map(|topic| &*topic.name).filter(|name| metadata.topics.contains_key(*name)));
+    let described = configs::describe(cluster, TOPIC, &names).await.unwrap_or_default();
+    names
+        .into_iter()
+        .zip(described)
+        .filter(|(_, found)| found.own.contains_key(RESTORE_CONFIG))
+        .map(|(name, _)| name)
+        .collect()
 }

@@ -1,5 +1,6 @@
 //! Hands a journal to another cluster by a seal, on an operator's command or at the start of an empty cluster.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use chronik_client::backup::JournalStatus;
@@ -88,9 +89,17 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
     };
     // A takeover also ends a damaged journal.
     let saved = if matches!(saved, Err(Error::BrokenJournal { .. })) { Contents::default() } else { saved? };
+    let unfinished = left_behind::unfinished(cluster, &metadata, &saved.topics).await;
+    if !unfinished.is_empty() {
+        observer.remark(&harmless(&format!(
+            "warning: {found}, and the restore of {} is not complete. Repeat that restore before its point expires",
+            listed("topic", &unfinished)
+        )));
+    }
+    let unfinished = BTreeSet::from_iter(unfinished.into_iter().map(str::to_owned));
     let parts = left_behind::parts(cluster, &metadata, &saved).await;
     let (tables_url, mut saved) = (saved.state.tables_url, saved.topics);
-    saved.retain(|topic| !is_registry(topic));
+    saved.retain(|topic| !is_registry(topic) && !unfinished.contains(&topic.name));
     let namesakes = Vec::from_iter(saved.extract_if(.., |topic| metadata.topics.contains_key(&topic.name)));
     let others = left_behind::not_restored(cluster, &metadata, &namesakes).await;
     if !others.is_empty() {

@@ -170,6 +170,13 @@ def the_successor_of_a_cluster_brings_back_no_revoked_acl(cx):
     commands.run(cx, "topic", "delete", "pay", "--yes")
     assert "leaver" in commands.run(cx, "backup", "restore", "--store", other, code=REFUSED).error
     journal.backups.run(*restore, "--allow-wider-access")
+    commands.run(cx, "acl", "remove", *grant, "--yes")
+    journal.wait()
+    # The maker of the other backup is no longer the direct predecessor.
+    destroy(cx, journal.nodes)
+    journal.start().wait()
+    commands.run(cx, "topic", "delete", "old.pay", "--yes")
+    assert "leaver" in commands.run(cx, "backup", "restore", "--store", other, code=REFUSED).error
 
 
 @case(fresh=True, only_chronik=True, timeout_s=240)

@@ -82,7 +82,7 @@ pub(super) async fn check(
         true => Vec::new(),
         false => Box::pin(hidden_topics(cluster, contents)).await?,
     };
-    let resources = resources(contents, &metadata, &hidden, is_own);
+    let resources = resources(contents, &metadata, &hidden, maker.may_have_revoked());
     let is_new =
         !maker.has_shared_topics() && options.is_whole() && acls.is_empty() && resources.other_topics.is_empty();
     // An automatic restore finds no ACLs but those of its own earlier run.
@@ -93,7 +93,7 @@ pub(super) async fn check(
             let later = acls.iter().filter(|acl| acl.permission == Permission::Allow && !saved.acls.contains(acl));
             let wider = later.filter(|acl| resources.needs_consent(acl));
             let admitted = BTreeSet::from_iter(wider.filter_map(|acl| acl.principal.strip_prefix("User:")));
-            check_users(options, &added, &admitted, is_own, observer)?;
+            check_users(options, &added, &admitted, maker, observer)?;
         }
     }
     Ok(copies)
@@ -241,21 +241,22 @@ fn check_users(
     options: &RestoreOptions,
     added: &[&str],
     admitted: &BTreeSet<&str>,
-    is_own: bool,
+    maker: Maker,
     observer: &dyn Observer,
 ) -> Result<(), Error> {
     if added.is_empty() {
         return Ok(());
     }
     let gains = added.iter().any(|user| admitted.contains(user));
-    let state = match (is_own, gains) {
-        (true, _) => "has deleted",
-        (false, true) => "lacks but has further ACLs for",
-        (false, false) => "lacks",
+    let state = match (maker, gains) {
+        (Maker::ThisCluster, _) => "has deleted",
+        (Maker::Predecessor { .. } | Maker::PossibleAncestor, _) => "lacks, and may have deleted",
+        (Maker::OtherCluster, true) => "lacks but has further ACLs for",
+        (Maker::OtherCluster, false) => "lacks",
     };
     let what =
         format!("the restore adds {}, which this cluster {state}, with the saved credentials", listed("user", added));
-    if (is_own || gains) && !options.allow_wider_access {
+    if (maker.may_have_revoked() || gains) && !options.allow_wider_access {
         let fix = "add --skip users\nor add --allow-wider-access to let these users log in again".to_owned();
         return Err(Error::WiderAccess { what, fix });
     }

@@ -21,6 +21,8 @@ pub(super) enum Maker {
         /// This cluster has restored some of its topics.
         is_restored: bool,
     },
+    /// This cluster has restored the topics of another, which may have continued the maker.
+    PossibleAncestor,
     OtherCluster,
 }
 
@@ -40,19 +42,29 @@ impl Maker {
             return Ok(Maker::OtherCluster);
         }
         let state = server_state::ask(cluster, 0, &[]).await?;
-        let is_restored = state.is_some_and(|state| state.predecessors.contains(&summary.cluster_id))
+        let predecessors = state.map(|state| state.predecessors).unwrap_or_default();
+        let is_restored = predecessors.contains(&summary.cluster_id)
             || has_restored_topics(&metadata, summary, cluster, repository).await;
         let is_predecessor = is_restored || has_taken_journal(&cluster_id, summary, repository).await?;
-        Ok(if is_predecessor { Maker::Predecessor { is_restored } } else { Maker::OtherCluster })
+        Ok(match is_predecessor {
+            true => Maker::Predecessor { is_restored },
+            false if predecessors.is_empty() => Maker::OtherCluster,
+            false => Maker::PossibleAncestor,
+        })
     }
 
-    /// Returns whether this cluster has had topics of the maker, so that it is not new even if it is empty.
+    /// Returns whether this cluster may have had topics of the maker, so that it is not new even if it is empty.
     pub(super) fn has_shared_topics(self) -> bool {
-        matches!(self, Maker::ThisCluster | Maker::Predecessor { is_restored: true })
+        matches!(self, Maker::ThisCluster | Maker::Predecessor { is_restored: true } | Maker::PossibleAncestor)
     }
 
     /// Returns whether this cluster has itself removed each saved user, ACL or schema that it lacks.
     pub(super) fn is_own(self) -> bool {
+        matches!(self, Maker::ThisCluster | Maker::Predecessor { .. })
+    }
+
+    /// Returns whether an operator may have removed the saved users and ACLs that this cluster lacks.
+    pub(super) fn may_have_revoked(self) -> bool {
         self != Maker::OtherCluster
     }
 }

@@ -355,7 +355,12 @@ async fn choose(
         (is_partial, succession, summary.point_ms < until_ms, summary.point_ms.abs_diff(until_ms))
     });
     for summary in &summaries {
-        if let Some(manifest) = select(wanted, repository.manifest(&summary.id).await?) {
+        let manifest = match repository.manifest(&summary.id).await {
+            // The base has expired since the listing.
+            Err(chronik_tier::backup::BackupError::Missing(_)) if summary.journal_number.is_some() => continue,
+            read => read?,
+        };
+        if let Some(manifest) = select(wanted, manifest) {
             reach::check_backup(summary, options.until_ms.unwrap_or(summary.point_ms))?;
             if options.until_ms.is_none() {
                 let earlier = summaries.iter().filter(|other| other.point_ms < summary.point_ms);

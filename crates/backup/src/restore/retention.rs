@@ -8,7 +8,7 @@ use chronik_operations::configs::{self, TOPIC};
 use chronik_operations::offsets;
 use chronik_state::backup::sources::ENTRY_MARK;
 use chronik_state::backup::{LINEAGE_CONFIG, RESTORE_CONFIG};
-use chronik_state::link::MIRROR_CONFIG;
+use chronik_state::link::{MIRROR_CONFIG, ORIGIN_CONFIG};
 use chronik_tier::backup::{Partition, Topic};
 use chronik_units::text::listed;
 use chronik_units::time::now_ms;
@@ -174,7 +174,9 @@ pub(super) fn warn_of_size(topics: Vec<&Topic>, observer: &dyn Observer) {
 
 /// Warns that a mirror starts where its source does, which undoes a restore from before a deletion there.
 pub(super) fn warn_of_mirrors(topics: &[Topic], observer: &dyn Observer) {
-    let mirrors = topics.iter().filter(|topic| topic.link_configs.contains_key(MIRROR_CONFIG) && has_records(topic));
+    let is_copied =
+        |topic: &Topic| topic.link_configs.contains_key(MIRROR_CONFIG) && !topic.configs.contains_key(ORIGIN_CONFIG);
+    let mirrors = topics.iter().filter(|topic| is_copied(topic) && has_records(topic));
     let names = Vec::from_iter(mirrors.map(|topic| topic.name.as_str()));
     if !names.is_empty() {
         observer.remark(&format!(

@@ -62,9 +62,11 @@ impl From<Error> for Failure {
             Error::Truncated { .. } | Error::Replaced { .. } => failed(Exit::Failed, "repeat the command"),
             Error::SameName(_) => failed(Exit::Usage, "correct --rename"),
             Error::NotRestored(_) => failed(Exit::NotFound, "correct --rename"),
-            Error::TopicExists(_) => {
-                failed(Exit::Refused, "restore it under another name with --prefix or --rename, or delete the topic")
-            }
+            Error::TopicExists(_) => failed(
+                Exit::Refused,
+                "restore it under another name with --prefix or --rename, or delete the topic\n\
+                 to continue an interrupted restore without it, name the topics that `chronik-server cluster status` reports",
+            ),
             Error::OtherRestore { restore, .. } => {
                 // The label begins with one topic, and the restore may have had all.
                 let source = restore.split_once(' ').map_or(&*restore, |(_, source)| source);
