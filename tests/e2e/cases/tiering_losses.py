@@ -101,13 +101,15 @@ def the_status_names_a_loss_over_a_restart_until_the_object_is_back(cx):
     node, topic = single_node(cx, store), uploaded(cx, store, 2)
     topic.alter(KEEPS_NOTHING)
     topic.until_tiered()
-    intact = store.read(part := object_with(store, 50))
-    store.delete(part)
-    equal(topic.fetch(50)[0], STORAGE_ERROR)
-    eventually(lambda: notes(store), "the node notes the loss")
-    node.stop(), node.start()
-    eventually(lambda: part in problem(node, "TIER_FAILING"), "the status names the object without a read")
-    store.write(part, intact)
+    intact = {part: store.read(part) for part in (object_with(store, 50), object_with(store, 150))}
+    for count, (offset, part) in enumerate(zip((50, 150), intact, strict=True), 1):
+        store.delete(part)
+        equal(topic.fetch(offset)[0], STORAGE_ERROR)
+        eventually(lambda count=count: len(notes(store)) == count, "the node notes the loss")
+    for part, data in intact.items():
+        node.stop(), node.start()
+        eventually(lambda part=part: part in problem(node, "TIER_FAILING"), "the status names the object without a read", timeout_s=60)
+        store.write(part, data)
     eventually(lambda: not problem(node, "TIER_FAILING"), "the node finds the object without a read", timeout_s=60)
     eventually(lambda: not notes(store), "the note is deleted")
 

@@ -10,7 +10,7 @@ use chronik_log::{ReadOutcome, ReadRequest};
 use chronik_runtime::readers::on_reader_thread;
 use chronik_state::ids::{LeaderEpoch, LogId, Offset};
 use chronik_state::tier::CatchUp;
-use chronik_tier::segment::read_producers;
+use chronik_tier::segment::{TierError, read_producers};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tracing::{info, warn};
 
@@ -98,7 +98,13 @@ async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderE
         check::before_restart(worker, partition, &tiered).await;
         let store = worker.store.with_patience(PATIENCE);
         let producers = match tiered.log.segment_before(offset) {
-            Some(segment) => within(step_timeout(worker), read_producers(&store, &tiered.directory, segment)).await,
+            Some(segment) => {
+                let read = within(step_timeout(worker), read_producers(&store, &tiered.directory, segment)).await;
+                if read.as_ref().is_err_and(TierError::is_loss) {
+                    worker.checks.suspect(partition.id, segment, segment.end_offset - 1);
+                }
+                read
+            }
             None => Ok(Default::default()),
         };
         let producers =

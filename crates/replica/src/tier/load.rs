@@ -11,6 +11,7 @@ use chronik_tier::segment::{TierError, names};
 use chronik_tier::{ErrorKind, StoreError};
 use tokio::time::{Instant, timeout};
 
+use super::losses::set_note;
 use super::thread::Worker;
 use crate::tier_cache::Item;
 
@@ -54,13 +55,18 @@ async fn load(worker: Rc<Worker>, log: LogId, directory: Arc<str>, item: Item) {
             Err(TierError::Store(StoreError { kind: ErrorKind::NotFound, .. })) => has_owner(&worker).await,
             loaded => matches!(loaded, Err(TierError::Damaged(_))),
         };
+        let offset = item.end_offset().min(item.segment.end_offset) - 1;
+        // The checks watch only the first loss of a partition, so the read itself notes this one.
+        if is_lost && !worker.tier.cache.is_lost(log, item.segment.id) {
+            set_note(&worker, log, offset, true).await;
+        }
         worker.tier.cache.set_lost(log, item.segment.id, is_lost);
         if loaded.is_err() {
             // A replica may have uploaded the segment again.
             worker.tier.cache.forget_index(log, item.segment.id);
         }
         if loaded.as_ref().is_err_and(TierError::is_loss) {
-            worker.checks.suspect(log, &item.segment, item.end_offset().min(item.segment.end_offset) - 1);
+            worker.checks.suspect(log, &item.segment, offset);
         }
     }
     worker.tier.cache.finish(log, item, loaded.ok());
