@@ -123,6 +123,16 @@ fn an_opened_topic_gets_a_new_mirror_once_its_original_is_deleted() {
 }
 
 #[test]
+fn a_mirror_keeps_the_tombstones_that_its_source_keeps_for_moved_keys() {
+    for (own, keeps) in [("chronik.table=upsert", false), ("chronik.table=upsert chronik.table.key.scope=topic", true)]
+    {
+        let mut controller = cluster(12);
+        (0..2).for_each(|_| assert_eq!(sync(&mut controller, 2, own, ""), BTreeMap::new()));
+        assert_eq!(controller.image().table_keeps_tombstones(MIRROR), keeps);
+    }
+}
+
+#[test]
 fn patterns_choose_topics() {
     for (topics, exclude, name, is_included) in [
         ("*", "", "orders", true),

@@ -21,6 +21,7 @@ use crate::metadata::{
     TopicPartitions,
 };
 use crate::rule::{Rule, upheld};
+use crate::table::{KEY_SCOPE_CONFIG, KeyScope, TABLE_CONFIG};
 
 /// After so many records a round leaves the other new topics to the next one.
 const RECORDS_PER_ROUND: usize = 2_000;
@@ -261,6 +262,11 @@ impl Controller {
         let mut configs = ConfigMap::clone(&topic.configs);
         configs.retain(|name, _| is_local(name));
         configs.extend(self.copied_configs(source));
+        // The source keeps its tombstones for keys that have moved. A later table of the mirror needs them too.
+        let keys_move = KeyScope::of(&source.own) == KeyScope::Topic && self.image().is_level_12();
+        if keys_move && !configs.contains_key(TABLE_CONFIG) {
+            configs.entry(KEY_SCOPE_CONFIG.into()).or_insert_with(|| "topic".into());
+        }
         configs
     }
 

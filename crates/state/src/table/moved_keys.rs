@@ -136,8 +136,10 @@ impl Image {
         let scope = KeyScope::of(&topic.configs);
         // A rebuild would keep such rows, and no longer count them.
         let has_stale_rows = mode.is_some() && recorded.is_some_and(|table| table.open_flaws(scope).stale_rows > 0);
+        let mode = mode.or(recorded.map(|table| table.head.mode));
+        // A mirror has the scope of its source, and may get its table after a promotion.
         (scope == KeyScope::Topic || has_stale_rows)
-            && mode.or(recorded.map(|table| table.head.mode)).is_some_and(|mode| mode.is_upsert())
+            && mode.map_or(topic.mirror_link().is_some(), |mode| mode.is_upsert())
     }
 }
 
