@@ -60,14 +60,15 @@ pub(super) async fn restore_users(cluster: &Cluster, saved: &[Credential]) -> Re
 
 /// Returns the saved users that the cluster lacks.
 pub(super) async fn missing_users<'a>(cluster: &Cluster, saved: &'a [Credential]) -> Result<Vec<&'a str>, Error> {
+    let (live, saved) = (user_names(cluster).await?, saved.iter().map(|credential| credential.user.as_str()));
+    Ok(Vec::from_iter(BTreeSet::from_iter(saved.filter(|user| !live.contains(*user)))))
+}
+
+pub(super) async fn user_names(cluster: &Cluster) -> Result<BTreeSet<String>, Error> {
     let request = message!(DescribeUserScramCredentialsRequest { users: None });
     let response = cluster.ask(To::Any, &request, USERS, |_| 0).await?;
     check("list the users", response.error_code, response.error_message.as_deref())?;
-    let mut missing = BTreeSet::from_iter(saved.iter().map(|credential| credential.user.as_str()));
-    for found in &response.results {
-        missing.remove(found.user.as_str());
-    }
-    Ok(Vec::from_iter(missing))
+    Ok(response.results.iter().map(|found| found.user.to_string()).collect())
 }
 
 /// An import of no user needs the same rights, and changes nothing.

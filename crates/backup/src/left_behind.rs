@@ -1,12 +1,14 @@
 //! Compares a cluster with the last point of the journal that it takes over, as far as the user may see it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::links::SavedRecord;
 use chronik_client::{Cluster, Metadata, OffsetQuery};
 use chronik_operations::acls::{known_acl, read_stored};
 use chronik_operations::configs::TOPIC;
+use chronik_operations::epochs::{self, Question};
 use chronik_operations::quotas::read_quotas;
+use chronik_state::access::acl::Permission;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_tier::backup::{Contents, Topic};
 
@@ -86,19 +88,61 @@ pub(super) async fn not_restored<'a>(cluster: &Cluster, metadata: &Metadata, sav
     unrelated.map(|(_, topic)| topic.name.as_str()).collect()
 }
 
-/// Returns the names of the `saved` topics with a partition that ends earlier in the cluster. Producers may have refilled those offsets already.
-pub(super) async fn shorter<'a>(cluster: &Cluster, saved: impl Iterator<Item = &'a Topic>) -> Vec<&'a str> {
+/// Returns the names of the `saved` topics with a partition whose restored records, or all records, end earlier in the cluster.
+pub(super) async fn shorter<'a>(cluster: &Cluster, metadata: &Metadata, saved: &[&'a Topic]) -> Vec<&'a str> {
     let partitions = |topic: &'a Topic| {
         (0..).zip(&topic.partitions).map(move |(index, saved)| (&*topic.name, index, saved.end_offset))
     };
-    let ends = Vec::from_iter(saved.flat_map(partitions));
+    let ends = Vec::from_iter(saved.iter().copied().flat_map(partitions));
     let wanted = ends.iter().map(|(name, index, _)| (((*name).to_owned(), *index), OffsetQuery::LATEST));
-    let live = cluster.offsets(wanted.collect()).await;
+    let (live, restored) = (cluster.offsets(wanted.collect()).await, restored_ends(cluster, metadata, saved).await);
     cluster.restart_deadline();
-    let live_end = |name: &str, index| live.get(&(name.to_owned(), index))?.as_ref().ok()?.offset;
+    let live_end = |name: &str, index| {
+        restored.get(&(name, index)).copied().or_else(|| live.get(&(name.to_owned(), index))?.as_ref().ok()?.offset)
+    };
     let shorter =
         ends.iter().filter(|(name, index, end_offset)| live_end(name, *index).is_some_and(|live| live < *end_offset));
     BTreeSet::from_iter(shorter.map(|(name, ..)| *name)).into_iter().collect()
+}
+
+/// Returns the end of the restored records in each partition that was restored from a `saved` one. Producers may have gone on there.
+async fn restored_ends<'a>(
+    cluster: &Cluster,
+    metadata: &Metadata,
+    saved: &[&'a Topic],
+) -> BTreeMap<(&'a str, i32), i64> {
+    let names = Vec::from_iter(saved.iter().map(|topic| topic.name.as_str()));
+    let (described, mut asked) = (configs::describe(cluster, TOPIC, &names).await.unwrap_or_default(), Vec::new());
+    for (topic, found) in saved.iter().zip(&described) {
+        let Some(lineage) = found.lineage.as_ref().filter(|it| it.topic_id.to_string() == topic.id) else { continue };
+        for (index, partition) in metadata.topics[&topic.name].partitions.iter().enumerate() {
+            let question = lineage.last_epoch(index).map(|epoch| Question { topic: &topic.name, partition, epoch });
+            asked.extend(question.map(|question| ((topic.name.as_str(), index as i32), question)));
+        }
+    }
+    let (keys, questions): (Vec<_>, Vec<_>) = asked.into_iter().unzip();
+    let answers = keys.into_iter().zip(epochs::ask(cluster, &questions).await);
+    answers.filter_map(|(key, answer)| Some((key, answer.ok()??.end_offset))).collect()
+}
+
+/// Returns the users of the cluster, and the principals of its Allow ACLs, that the `saved` point lacks. An older backup may
+/// have brought them back.
+pub(super) async fn further_access(cluster: &Cluster, saved: &Contents) -> Vec<String> {
+    let mut principals = BTreeSet::new();
+    if !saved.users.is_empty() {
+        let mut users = access::user_names(cluster).await.unwrap_or_default();
+        saved.users.iter().for_each(|credential| _ = users.remove(&credential.user));
+        principals.extend(users.into_iter().map(|user| format!("User:{user}")));
+    }
+    if !saved.acls.is_empty()
+        && let Ok((live, _)) = read_stored(cluster).await
+    {
+        let saved = BTreeSet::from_iter(saved.acls.iter().filter_map(known_acl));
+        let further =
+            live.iter().filter_map(known_acl).filter(|acl| acl.permission == Permission::Allow && !saved.contains(acl));
+        principals.extend(further.map(|acl| acl.principal));
+    }
+    Vec::from_iter(principals)
 }
 
 /// Returns the names of the `saved` topics that a restore into the cluster has begun and not finished.

@@ -97,6 +97,14 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
         )));
     }
     let unfinished = BTreeSet::from_iter(unfinished.into_iter().map(str::to_owned));
+    let further = left_behind::further_access(cluster, &saved).await;
+    if !further.is_empty() {
+        observer.remark(&harmless(&format!(
+            "warning: {found}, whose last point lacks the login or some ACLs of {}. If an older backup has brought them back, remove \
+             them. That backup has the older passwords too",
+            listed("principal", &Vec::from_iter(further.iter().map(String::as_str)))
+        )));
+    }
     let parts = left_behind::parts(cluster, &metadata, &saved).await;
     let (tables_url, mut saved) = (saved.state.tables_url, saved.topics);
     saved.retain(|topic| !is_registry(topic) && !unfinished.contains(&topic.name));
@@ -109,7 +117,8 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
              has not, restore the records with --prefix before their points expire"
         )));
     }
-    let shorter = left_behind::shorter(cluster, namesakes.iter().filter(|topic| !others.contains(&&*topic.name))).await;
+    let related = Vec::from_iter(namesakes.iter().filter(|topic| !others.contains(&&*topic.name)));
+    let shorter = left_behind::shorter(cluster, &metadata, &related).await;
     if !shorter.is_empty() {
         let (topics, until) = (listed("topic", &shorter), rfc3339(head.newest_ms));
         observer.remark(&harmless(&format!(

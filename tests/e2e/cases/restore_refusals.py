@@ -196,11 +196,14 @@ def a_takeover_names_what_was_not_restored(cx):
     journal.wait()
     destroy(cx, journal.nodes)
     journal.start().backups.run("restore", "pay", "--until", earlier)
+    produce_lines(cx, "pay", "new", "newer")
+    commands.run(cx, "acl", "add", "--user", "leaver", "--operation", "Read", "--topic", "hr")
     warning = journal.backups.run("take-over", "--yes", "-b", cx.bootstrap).error
     assert "lacks its table `kept`" in warning and "take-over" not in commands.run(cx, "cluster", "status", code=None).out, warning
+    assert "some ACLs of principal `User:leaver`" in warning, warning
     point = re.search("later records of topic `pay`.*`(--until .*)`", warning)[1]
     journal.backups.run("restore", "pay", "--prefix", "later.", *point.split())
     equal(topic_values(cx, "later.pay"), ["paid", "later"])
     advice = re.search("lacks some of its acls,quotas,settings.*`(--until .*)` and `(.*)`", warning).groups()
     journal.backups.run("restore", "pay", "--prefix", "spare.", *" ".join(advice).split())
-    assert any(acl["name"] == "pay" for acl in commands.document(cx, "acl", "list"))
+    assert any(acl["principal"] == "User:reader" for acl in commands.document(cx, "acl", "list"))
