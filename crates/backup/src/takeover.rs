@@ -144,7 +144,7 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
     if !parts.unexamined.is_empty() {
         let parts = parts.unexamined.join(", ");
         observer.remark(&format!(
-            "warning: {found}. Not compared with this cluster, which has not shown them: its {parts}"
+            "warning: {found}, and the command could not compare its {parts} with those of this cluster"
         ));
     }
     if !parts.incomplete.is_empty() {

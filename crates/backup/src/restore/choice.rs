@@ -117,7 +117,7 @@ pub(super) async fn make(
         let mut point = load(number).await?;
         if point.is_begun {
             observer.remark("note: continuing the interrupted restore, up to the point that it had chosen");
-            // The first run has passed this exact point.
+            // The first run has chosen a later point than the last exact one, and has kept the offsets of that.
             let exact = chain.read(number).await?.entry.head.choose(options.newest).filter(|exact| *exact < number);
             if let Some(exact) = exact {
                 let exact = load(exact).await?;

@@ -24,7 +24,7 @@ use crate::tier_cache::{Tiered, Unavailable};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
     Leader,
-    /// With the start of the leader's disk, or 0 if the follower has not asked.
+    /// `leader_start` is the start of the leader's disk, or 0 if the follower has not asked.
     Store {
         leader_start: Offset,
     },

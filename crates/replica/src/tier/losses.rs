@@ -37,7 +37,7 @@ async fn read_notes(worker: &Worker) -> Result<(), TierError> {
         let tiered = image.tier().log(log).filter(|_| image.tier().generation(log.topic) == Some(generation));
         let segment =
             tiered.and_then(|tiered| tiered.segments_from(offset).next()).filter(|it| it.id.base_offset <= offset);
-        // The records behind a deleted one may be lost with it.
+        // The store may also lack later records of that segment, which the partition still has.
         let is_deleted = segment.is_none() && tiered.is_some_and(|tiered| offset < tiered.start_offset());
         let is_mended = worker.mended_notes.borrow().contains(&object.key);
         if is_mended || is_deleted || is_dead_topic(&image, log.topic, generation) {

@@ -10,7 +10,7 @@ use chronik_state::partition::producers::AbortedTransaction;
 
 /// The last byte is the version of the layout.
 const MAGIC: &[u8; 8] = b"CHRTIER\x01";
-/// Of CRC-32C, reflected.
+/// The reflected polynomial of CRC-32C.
 const CRC_POLYNOMIAL: u32 = 0x82f6_3b78;
 const ENTRY_BYTES: usize = 36;
 pub(super) const ABORTED_BYTES: usize = 24;
@@ -77,7 +77,7 @@ impl Index {
     pub(super) fn encode_with_checksum(&self, checksum: u32) -> Bytes {
         let mut bytes = Vec::from(self.encode());
         let position = MAGIC.len() + if self.producers_checksum.is_some() { 0 } else { 4 };
-        // A changed word changes the state of the CRC by the same bits. The later bytes shift that change, which is undone here.
+        // A changed word changes the state of the CRC by the same bits. The loop undoes the shifts of the later bytes.
         let mut change = crc32c::crc32c(&bytes) ^ checksum;
         for _ in 0..8 * (bytes.len() - position) {
             change = if change >> 31 == 1 { ((change ^ CRC_POLYNOMIAL) << 1) | 1 } else { change << 1 };
