@@ -65,9 +65,11 @@ pub(super) async fn parts(cluster: &Cluster, metadata: &Metadata, saved: &Conten
     parts.tables.extend(tables.map(|record| record.topic.clone()));
     if !parts.tables.is_empty() {
         match server_state::ask(cluster, 0, &[]).await {
-            Ok(Some(live)) => parts.tables.retain(|name| {
-                !live.records.iter().any(|record| record.kind == SavedRecord::TABLE && record.topic == *name)
-            }),
+            Ok(Some(live)) => {
+                let live = live.records.into_iter().filter(|record| record.kind == SavedRecord::TABLE);
+                let live = BTreeSet::from_iter(live.map(|record| record.topic));
+                parts.tables.retain(|name| !live.contains(name));
+            }
             _ => {
                 parts.tables.clear();
                 parts.unexamined.push("tables");

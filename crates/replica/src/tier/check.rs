@@ -59,8 +59,8 @@ impl Checks {
         self.added.notify_one();
     }
 
-    fn change<T>(&self, log: LogId, change: impl FnOnce(&mut PendingChecks) -> T) -> T {
-        change(self.pending.borrow_mut().entry(log).or_default())
+    fn change(&self, log: LogId, change: impl FnOnce(&mut PendingChecks)) {
+        change(self.pending.borrow_mut().entry(log).or_default());
     }
 }
 
@@ -186,7 +186,7 @@ impl Check {
         let (SegmentCheck { segment, offset, is_local, .. }, loss) = (self.wanted, lost.cause.to_string());
         let end_offset = lost.end_offset;
         if !is_local {
-            return Ok(Finding::Lost(Loss { cause: TierError::LostRecords { loss, end_offset }, ..lost }));
+            return Ok(Finding::Lost(Loss { cause: TierError::Lost { loss, end_offset }, ..lost }));
         }
         for _ in 0..UPLOADS_MAX {
             if let Err(reason) = self.replace(worker).await {

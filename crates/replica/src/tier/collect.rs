@@ -130,7 +130,8 @@ impl Collector<'_> {
                     unlisted[index..]
                         .iter()
                         .for_each(|lost| self.worker.checks.suspect(log, lost, lost.end_offset - 1));
-                    return Err(TierError::Lost { directory, end_offset: segment.end_offset });
+                    let loss = format!("the segment {directory} is missing");
+                    return Err(TierError::Lost { loss, end_offset: segment.end_offset });
                 }
                 _ => {}
             }

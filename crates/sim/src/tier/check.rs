@@ -1,5 +1,6 @@
 //! The checks during a run and at its end.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use chronik_state::ids::Offset;
@@ -7,7 +8,6 @@ use chronik_state::metadata::Image;
 
 use super::node::tiered;
 use super::replica::Entry;
-use super::store::Directory;
 use super::world::{LOG, World};
 
 fn ensure(holds: bool, failure: impl FnOnce() -> String) -> Result<(), String> {
@@ -64,9 +64,11 @@ impl World {
         let (log, directories) = (tiered(self.controller.image()), self.stores[store].directories());
         let sealed_end = self.leader().and_then(|leader| self.files(leader).pop()).map_or(0, |file| file.end_offset);
         ensure(log.end_offset() >= sealed_end, || format!("uploads catch up: not to offset {sealed_end}"))?;
-        let generation = self.controller.image().tier().generation(LOG.topic);
-        let is_live = |(found, id): &Directory| generation == Some(*found) && log.contains(*id);
-        ensure(directories.iter().all(is_live), || format!("no garbage is left: {directories:?}"))
+        let generation = self.controller.image().tier().generation(LOG.topic).unwrap_or(0);
+        let mut live = BTreeSet::from_iter(log.segments_from(0).map(|segment| (generation, segment.id)));
+        // The store may have lost all objects of a segment.
+        live.retain(|directory| directories.contains(directory) || !self.stores[store].damaged.contains(directory));
+        ensure(directories == live, || format!("no garbage is left: {directories:?}"))
     }
 
     /// Returns the number of the store that `image` names.

@@ -191,7 +191,7 @@ impl Controller {
             };
             findings.extend(finding.map(|finding| (topic.name.to_string(), finding)));
         }
-        findings.extend(waiting.clone());
+        findings.extend(waiting);
         // On the way back both topics have been opened from each other. The last promotion has closed the former source.
         for (id, mirror) in
             image.links().mirrors().filter(|(_, mirror)| mirror.source.link == link && mirror.phase.is_open())

@@ -33,11 +33,6 @@ pub enum TierError {
     #[error("the object {0} is damaged or has an unknown version")]
     Damaged(String),
     #[error(
-        "the store has lost the segment {directory}. A replica that has all its records uploads it again within a minute. Otherwise restore \
-         its objects, or give up the records before offset {end_offset} with DeleteRecords"
-    )]
-    Lost { directory: String, end_offset: i64 },
-    #[error(
         "the store has lost records of which this node may have the last copy ({loss}), and the node cannot upload them \
          again: {reason}. It keeps its disk from offset {offset} on. If that lasts, restore the object, or save the records \
          and give up those before offset {end_offset} with DeleteRecords"
@@ -47,7 +42,7 @@ pub enum TierError {
         "the store has lost records ({loss}). A replica that has their whole segment uploads it again within a minute. Otherwise restore \
          the object, or give up the records before offset {end_offset} with DeleteRecords"
     )]
-    LostRecords { loss: String, end_offset: i64 },
+    Lost { loss: String, end_offset: i64 },
     #[error("it has only a part of their segment")]
     PartialCopy,
     #[error("the store did not answer in time")]
