@@ -209,6 +209,63 @@ def a_move_takes_the_last_copy_along(cx):
     expire(topic)
 
 
+@node_case
+def a_lost_part_returns_with_the_same_bytes(cx):
+    """Then no node has an outdated index, and a bucket may forbid overwriting."""
+    store = Directory(cx)
+    single_node(cx, store)
+    topic = uploaded(cx, store, 3)
+    objects = {key: store.read(key) for key in topic.keys()}
+    store.delete(object_with(store, 50))
+    overwrite(store, object_with(store, 150))
+    expire(topic)
+    equal([key for key, data in objects.items() if store.read(key) != data], [], "the objects that have changed")
+
+
+def follower_with_last_copy(cx, lost_offsets):
+    """Node 3 returns behind the start of its leader's disk, and the store refuses its upload."""
+    cluster, topic = replicated(cx, store := S3(cx), 3, [1, 2, 3])
+    end = topic.end
+    cluster[3].stop()
+    topic.write(4 * SEGMENT)
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
+    store.fail("forbidden", methods=("PUT",), path=".part")
+    lost = {part: store.read(part) for offset in lost_offsets(end) for part in parts_with(topic, offset)}
+    for part in lost:
+        store.delete(part)
+    cluster[3].start()
+    eventually(lambda: "last copy" in problem(cluster[3], "TIER_FAILING"), "the follower keeps its copy", timeout_s=90)
+    return cluster, topic, lost
+
+
+@cluster_case
+def a_returning_follower_keeps_what_it_cannot_upload_and_no_move_deletes_it(cx):
+    cluster, topic, _ = follower_with_last_copy(cx, lambda _: [150])
+    eventually(lambda: not problem(cluster[1], "UNDER_REPLICATED"), "the follower catches up with its log", timeout_s=90)
+    move = ("cluster", "move", "-t", topic.name, "-p", 0, "--to", "1,2", "--yes")
+    # The metadata leader answers once the heartbeats of all nodes show the topic.
+    cx.topic()
+    refused = commands.run(cx, *move, code=None)
+    assert refused.code != 0 and "node 3 may have their last copy" in refused.error, refused
+    topic.store.heal()
+    eventually(lambda: parts_with(topic, 150), "the follower uploads", timeout_s=260)
+    eventually(lambda: commands.run(cx, *move, code=None).code == 0, "the move is accepted")
+    topic.check()
+
+
+@cluster_case
+def a_follower_with_a_last_copy_waits_at_a_gap_in_the_store(cx):
+    cluster, topic, lost = follower_with_last_copy(cx, lambda end: [150, end + 2 * SEGMENT])
+    eventually(lambda: "stays behind its leader" in cluster[3].log_tail(1000), "the follower waits", timeout_s=90)
+    topic.store.heal()
+    eventually(lambda: not problem(cluster[1], "UNDER_REPLICATED") and parts_with(topic, 150), "it uploads and goes on", timeout_s=260)
+    for part, data in lost.items():
+        topic.store.write(part, data)
+    topic.until_readable(150)
+    topic.check()
+
+
 @breadth
 @node_case
 def a_released_node_reads_a_segment_that_was_uploaded_again(cx):

@@ -44,6 +44,7 @@ pub(super) fn note_reports(control: &Control, heartbeat: &HeartbeatRequest) {
     sessions.survey.conditions.note_full_replicas(heartbeat.node_id, full_replicas);
     sessions.survey.conditions.note_reserve(heartbeat.node_id, heartbeat.has_follower_space);
     sessions.survey.conditions.note_damaged(id, damaged.into_iter());
+    sessions.survey.conditions.note_last_copies(id, heartbeat.last_copies.iter().filter_map(StoredReplica::last_copy));
     sessions.connectivity.note(heartbeat.node_id, heartbeat.connected.clone().map(|peers| peers.node_ids));
     sessions.connectivity.note_space(heartbeat.node_id, heartbeat.has_metadata_space);
 }

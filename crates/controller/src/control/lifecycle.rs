@@ -242,6 +242,7 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         replica_changes: changes.map(StoredReplica::of_change).collect(),
         full_replicas: full_replicas(stores),
         verified: Some(VerifiedReplicas::of(&verified)),
+        last_copies: control.replicas.last_copies().into_iter().map(StoredReplica::of_last_copy).collect(),
         room: Some(stores.room() as u32),
         has_metadata_space: Some(!stores.first().storage.is_scarce()),
         has_follower_space: stores.online().all(|store| !store.storage.is_scarce()),

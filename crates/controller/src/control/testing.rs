@@ -127,6 +127,10 @@ impl LocalReplicas for Absent {
         Vec::new()
     }
 
+    fn last_copies(&self) -> Vec<(LogId, Offset)> {
+        Vec::new()
+    }
+
     fn changes(&self) -> Vec<ReplicaChange> {
         Vec::new()
     }

@@ -363,6 +363,9 @@ pub(crate) struct HeartbeatRequest {
     /// Absent from a version that verifies no replicas, and from the thread that watches the disk.
     #[prost(message, optional, tag = "65")]
     pub(crate) verified: Option<VerifiedReplicas>,
+    /// The replicas that keep records which the object store has lost.
+    #[prost(message, repeated, tag = "66")]
+    pub(crate) last_copies: Vec<StoredReplica>,
     /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.
     #[prost(string, optional, tag = "42")]
     pub cluster_id: Option<String>,

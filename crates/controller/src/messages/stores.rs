@@ -1,6 +1,6 @@
 //! The lists of replicas in a heartbeat.
 
-use chronik_state::ids::{BrokerId, LogId, TopicId};
+use chronik_state::ids::{BrokerId, LogId, Offset, TopicId};
 use chronik_state::metadata::offline::{ReplicaChange, ReplicaEvent};
 use chronik_state::metadata::verify::Verified;
 use prost::Message;
@@ -41,11 +41,22 @@ pub(crate) struct StoredReplica {
     /// A [`ReplicaEvent`].
     #[prost(uint32, tag = "4")]
     event: u32,
+    /// The start of a last copy.
+    #[prost(int64, tag = "5")]
+    offset: i64,
 }
 
 impl StoredReplica {
     pub(crate) fn of_log(log: LogId) -> Self {
-        StoredReplica { topic_id: log.topic.0.to_vec(), partition: log.partition, partition_epoch: 0, event: 0 }
+        StoredReplica { topic_id: log.topic.0.to_vec(), partition: log.partition, ..Default::default() }
+    }
+
+    pub(crate) fn of_last_copy((log, offset): (LogId, Offset)) -> Self {
+        StoredReplica { offset, ..Self::of_log(log) }
+    }
+
+    pub(crate) fn last_copy(&self) -> Option<(LogId, Offset)> {
+        Some((self.log()?, self.offset))
     }
 
     pub(crate) fn of_change(change: ReplicaChange) -> Self {

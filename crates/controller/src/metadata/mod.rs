@@ -27,7 +27,7 @@ use chronik_runtime::reactor::{Position, Reactor};
 use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::stores::FIRST_STORE;
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
-use chronik_state::metadata::fitness::DamagedReplicas;
+use chronik_state::metadata::fitness::{DamagedReplicas, LastCopies};
 use chronik_state::metadata::record::Record;
 use chronik_state::metadata::succession::NotFollowed;
 use chronik_state::metadata::{CHRONIK_VERSION, Controller, Decision, Image, LevelRange};
@@ -255,6 +255,12 @@ impl Metadata {
                 Err(_) => tokio::time::sleep(LOOK_EVERY).await,
             }
         }
+    }
+
+    /// Returns the replicas that keep records which the object store has lost. Only the metadata leader knows them.
+    pub fn last_copies(&self) -> LastCopies {
+        let reported = |cluster: &Arc<Cluster>| cluster.sessions.lock().survey.conditions.last_copies(&cluster.known());
+        self.cluster.as_ref().map(reported).unwrap_or_default()
     }
 
     /// Sends the next heartbeat early, if the node is a member of a cluster.

@@ -308,6 +308,7 @@ impl Node {
                     node_id: node.runtime.config.node_id,
                     partitions: Arc::clone(&node.replica.partitions),
                     replication: Arc::clone(&node.replica.replication),
+                    tier: Arc::clone(&node.replica.tier),
                 }),
                 share_state: Box::new(ShareState {
                     coordinator: Arc::clone(&node.coordinator.share_coordinator),

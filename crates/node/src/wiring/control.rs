@@ -30,6 +30,7 @@ pub(crate) struct Replicas {
     pub(crate) node_id: i32,
     pub(crate) partitions: Arc<PartitionRegistry>,
     pub(crate) replication: Arc<Replication>,
+    pub(crate) tier: Arc<TierManager>,
 }
 
 impl LocalReplicas for Replicas {
@@ -63,6 +64,10 @@ impl LocalReplicas for Replicas {
 
     fn verified(&self) -> Vec<Verified> {
         self.partitions.verifications.reports()
+    }
+
+    fn last_copies(&self) -> Vec<(LogId, Offset)> {
+        self.tier.last_copies()
     }
 
     fn hearing(&self) -> Hearing {

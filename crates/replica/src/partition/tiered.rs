@@ -214,6 +214,12 @@ impl Partition {
         self.with_local(|local| tiered.catch_up(retention, local, leader_start, now_ms()))
     }
 
+    /// Returns whether such a follower knows that its leader has deleted its next records.
+    pub(crate) fn is_behind_leaders_disk(&self) -> bool {
+        let Role::Follower(following) = &*self.role.lock() else { return false };
+        matches!(following.source, Source::Store { leader_start } if leader_start > 0)
+    }
+
     /// Drops the log of such a follower. It waits for the disk.
     pub(crate) fn restart_from_store(
         &self,

@@ -1,6 +1,6 @@
 //! Copies tiered records from the store to followers that lack them. If the store fails, they ask their leaders.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use chronik_log::disk::IoClass;
 use chronik_log::{ReadOutcome, ReadRequest};
 use chronik_runtime::readers::on_reader_thread;
 use chronik_state::ids::{LeaderEpoch, LogId, Offset};
-use chronik_state::tier::CatchUp;
+use chronik_state::tier::{CatchUp, RECHECK_MS, Retention};
 use chronik_tier::segment::{TierError, read_producers};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tracing::{info, warn};
@@ -34,6 +34,8 @@ enum Copied {
     All,
     /// The disk is nearly full. Other copies run meanwhile.
     UntilPause,
+    /// The follower could go on only by dropping records that the store has lost.
+    UntilUpload,
 }
 
 pub(super) async fn run(worker: Rc<Worker>) {
@@ -41,13 +43,14 @@ pub(super) async fn run(worker: Rc<Worker>) {
     let awaiting =
         |log| partitions.partition(log).and_then(|partition| partition.awaits_store_in().zip(Some(partition)));
     let is_paused = |log: &LogId| awaiting(*log).is_some_and(|(_, partition)| partition.is_paused());
-    let (mut queue, mut paused) = (WorkQueue::new(worker.tier.concurrency), BTreeSet::new());
+    let (mut queue, mut paused) = (WorkQueue::new(worker.tier.concurrency), BTreeMap::new());
     let mut looks = interval(PAUSED_EVERY);
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             _ = looks.tick(), if !paused.is_empty() => {
-                paused.extract_if(.., |log| !is_paused(log)).for_each(|log| queue.add(log));
+                let due = paused.extract_if(.., |log, until| *until <= Instant::now() && !is_paused(log));
+                due.for_each(|(log, _)| queue.add(log));
             }
             // Not by the image, which is published after the roles.
             () = worker.tier.cache.catch_up_wanted.notified() => {
@@ -56,12 +59,18 @@ pub(super) async fn run(worker: Rc<Worker>) {
             Some((log, is_outage)) = queue.next(|log| Box::pin(copy_and_end(&worker, log))) => {
                 // The other followers do not wait for their own failures.
                 let spared = if is_outage { queue.take_waiting() } else { Default::default() };
+                let keeps_log = |log: &LogId| worker.checks.last_copy_from(*log).is_some();
+                let (kept, spared): (Vec<_>, Vec<_>) = spared.into_iter().partition(keeps_log);
                 spared.into_iter().filter_map(awaiting).for_each(|(epoch, partition)| end(&partition, epoch, true));
                 // It may follow another leader by now.
-                if is_paused(&log) {
-                    paused.insert(log);
-                } else if awaiting(log).is_some() {
-                    queue.add(log);
+                for log in kept.into_iter().chain([log]).filter(|log| awaiting(*log).is_some()) {
+                    if keeps_log(&log) {
+                        paused.insert(log, Instant::now() + Duration::from_millis(RECHECK_MS as u64));
+                    } else if is_paused(&log) {
+                        paused.insert(log, Instant::now());
+                    } else {
+                        queue.add(log);
+                    }
                 }
             }
         }
@@ -74,11 +83,29 @@ async fn copy_and_end(worker: &Worker, log: LogId) -> bool {
     let Some(leader_epoch) = partition.awaits_store_in() else { return false };
     let successes = worker.tier.cache.successes.value();
     let copied = copy(worker, &partition, leader_epoch).await;
-    let has_failed = copied.is_err();
-    if !matches!(copied, Ok(Copied::UntilPause)) {
-        end(&partition, leader_epoch, has_failed);
+    let is_outage = copied.is_err() && worker.tier.cache.successes.value() == successes;
+    let lossy = partition.tiered().filter(|tiered| copied.is_err() && knows_of_loss(worker, &partition, tiered));
+    let copied = match &lossy {
+        // The leader may have the next records. Otherwise its answer leads back here, before the follower drops its log.
+        Some(_) if !partition.is_behind_leaders_disk() => Ok(Copied::All),
+        Some(tiered) if check::has_last_copy(worker, &partition, tiered).await => Ok(Copied::UntilUpload),
+        _ => copied,
+    };
+    match copied {
+        Ok(Copied::UntilPause) => {}
+        Ok(Copied::UntilUpload) => {
+            warn!(partition = %log, "the replica stays behind its leader, because it keeps records that the store has lost");
+        }
+        Ok(Copied::All) | Err(Unavailable) => end(&partition, leader_epoch, copied.is_err()),
     }
-    has_failed && worker.tier.cache.successes.value() == successes
+    is_outage && lossy.is_none()
+}
+
+/// Returns whether the store has lost the next records of a follower, or some that it has.
+fn knows_of_loss(worker: &Worker, partition: &Partition, tiered: &Tiered) -> bool {
+    let next = tiered.log.segments_from(partition.log.log_end_offset()).next();
+    next.is_some_and(|next| worker.tier.cache.is_lost(partition.id, next.id))
+        || worker.checks.last_copy_from(partition.id).is_some()
 }
 
 fn end(partition: &Arc<Partition>, leader_epoch: LeaderEpoch, has_failed: bool) {
@@ -93,9 +120,15 @@ fn end(partition: &Arc<Partition>, leader_epoch: LeaderEpoch, has_failed: bool) 
 /// Returns `Ok` also if the role has changed: a new follower decides for itself.
 async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderEpoch) -> Result<Copied, Unavailable> {
     let Some((tiered, settings)) = partition.tiered().zip(partition.settings().tier) else { return Ok(Copied::All) };
-    let plan = partition.plan_copy(&tiered.log, settings.local);
+    let mut plan = partition.plan_copy(&tiered.log, settings.local);
+    if matches!(plan, Some(CatchUp::RestartAt(_))) && check::has_last_copy(worker, partition, &tiered).await {
+        // The follower skips nothing, so that it can keep its log.
+        plan = partition.plan_copy(&tiered.log, Retention::default());
+        if matches!(plan, Some(CatchUp::RestartAt(_))) {
+            return Ok(Copied::UntilUpload);
+        }
+    }
     if let Some(CatchUp::RestartAt(offset)) = plan {
-        check::before_restart(worker, partition, &tiered).await;
         let store = worker.store.with_patience(PATIENCE);
         let producers = match tiered.log.segment_before(offset) {
             Some(segment) => {

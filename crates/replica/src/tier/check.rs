@@ -10,7 +10,7 @@ use std::time::Duration;
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::ids::{LogId, Offset};
 use chronik_state::tier::{PendingChecks, RECHECK_MS, SegmentCheck, SegmentId, TieredSegment};
-use chronik_tier::segment::{Loss, Replacement, Retry, SegmentUpload, TierError, check, read_producers};
+use chronik_tier::segment::{Loss, PartsUpload, Replacement, Retry, SegmentUpload, TierError, check, read_producers};
 use futures_util::FutureExt;
 use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
@@ -59,6 +59,11 @@ impl Checks {
         self.added.notify_one();
     }
 
+    /// Returns the offset from which the replica keeps records that the store has lost.
+    pub(super) fn last_copy_from(&self, log: LogId) -> Option<Offset> {
+        self.pending.borrow().get(&log)?.last_copy_from()
+    }
+
     fn change(&self, log: LogId, change: impl FnOnce(&mut PendingChecks)) {
         change(self.pending.borrow_mut().entry(log).or_default());
     }
@@ -89,67 +94,46 @@ pub(super) async fn run(worker: Rc<Worker>) {
 
 /// Checks one segment. If the store fails, it pauses in its place in the queue, which limits the requests during an outage.
 async fn attempt(worker: &Worker, log: LogId, failures: u32) -> Ended {
-    let (board, checks) = (&worker.tier.board, &worker.checks);
-    let clear_failure = || {
-        if !checks.pending.borrow().get(&log).is_some_and(PendingChecks::has_loss) {
-            board.note(log, TierWork::Check, None);
-        }
-    };
     let Some(check) = next_check(worker, log) else {
-        clear_failure();
+        update_board(worker, log);
         return Ended::Idle;
     };
-    let result = check.run(worker).await;
-    let SegmentCheck { segment, missed_offset, .. } = check.wanted;
-    // Retention may delete the segment at any time.
-    match if check.is_live() { result } else { Ok(Finding::Intact) } {
-        Ok(finding @ (Finding::Intact | Finding::Mended)) => {
-            check.partition.with_local(|local| {
-                checks.change(log, |pending| match finding {
-                    Finding::Mended => pending.on_mended(&check.wanted, &check.tiered.log, local),
-                    _ => pending.on_found(&check.wanted),
-                });
-            });
-            clear_failure();
-            if let Some(offset) = missed_offset {
-                board.note_readable(log, segment.end_offset);
-                worker.tier.cache.set_lost(log, segment.id, false);
-                set_note(worker, log, offset, false).await;
-            }
-        }
-        Ok(Finding::Lost(Loss { offset, cause, .. })) => {
-            board.note(log, TierWork::Check, Some(&cause));
-            check.partition.with_local(|local| {
-                checks.change(log, |pending| {
-                    pending.on_loss(&check.wanted, offset, &check.tiered.log, local, steady_ms())
-                });
-            });
-            set_note(worker, log, offset, true).await;
-        }
-        Err(error) => {
-            board.note(log, TierWork::Check, Some(&error));
-            worker.pause(failures).await;
-            return Ended::Failed;
-        }
+    if let Err(error) = check.run_and_note(worker).await {
+        worker.tier.board.note(log, TierWork::Check, Some(&error));
+        worker.pause(failures).await;
+        return Ended::Failed;
     }
     Ended::Advanced
 }
 
-/// Uploads what the store has lost of a follower's log, before the follower drops that. No failure keeps it from catching up.
-pub(super) async fn before_restart(worker: &Worker, partition: &Arc<Partition>, tiered: &Arc<Tiered>) {
-    let stable_offset = partition.last_stable_offset();
-    for wanted in partition.with_local(|local| tiered.log.checks_before_restart(local, stable_offset)) {
+fn update_board(worker: &Worker, log: LogId) {
+    worker.tier.board.set_last_copy(log, worker.checks.last_copy_from(log));
+    if !worker.checks.pending.borrow().get(&log).is_some_and(PendingChecks::has_loss) {
+        worker.tier.board.note(log, TierWork::Check, None);
+    }
+}
+
+/// Uploads what the store has lost of a follower's log, before the follower drops that. Returns whether the log still has such records.
+///
+/// A store that does not answer holds only a follower that knows of a loss, because the partition needs its replicas.
+pub(super) async fn has_last_copy(worker: &Worker, partition: &Arc<Partition>, tiered: &Arc<Tiered>) -> bool {
+    let mut checks = partition.with_local(|local| tiered.log.checks_before_restart(local));
+    let known = worker.checks.last_copy_from(partition.id);
+    // The follower reads the other segments only once its known loss has ended.
+    checks.sort_by_key(|check| Some(check.offset) != known);
+    for wanted in checks {
         let check = Check { partition: Arc::clone(partition), tiered: Arc::clone(tiered), wanted };
-        let (result, offset) = (check.run(worker).await, wanted.offset);
-        if let Ok(Finding::Lost(Loss { cause, .. })) | Err(cause) = &result
-            && check.is_live()
-        {
-            warn!(partition = %partition.id, offset, "the replica drops old records that it has not found in the store: {cause}");
-        }
-        if result.is_err() {
-            return;
+        match check.run_and_note(worker).await {
+            Ok(false) => {}
+            Ok(true) => return true,
+            Err(_) if known.is_some() => return true,
+            Err(cause) => {
+                warn!(partition = %partition.id, offset = wanted.offset, "the replica drops old records that it has not found in the store: {cause}");
+                return false;
+            }
         }
     }
+    false
 }
 
 fn next_check(worker: &Worker, log: LogId) -> Option<Check> {
@@ -179,29 +163,84 @@ impl Check {
         self.partition.tiered_log().contains(self.wanted.segment.id)
     }
 
+    /// Returns whether the replica keeps records that the store has lost.
+    async fn run_and_note(&self, worker: &Worker) -> Result<bool, TierError> {
+        let (log, tiered, result) = (self.partition.id, &self.tiered.log, self.run(worker).await);
+        // Retention may delete the segment at any time.
+        let finding = if self.is_live() { result? } else { Finding::Intact };
+        self.partition.with_local(|local| {
+            worker.checks.change(log, |pending| match &finding {
+                Finding::Intact => pending.on_found(&self.wanted),
+                Finding::Mended => pending.on_mended(&self.wanted, tiered, local),
+                Finding::Lost(lost) => {
+                    pending.on_loss(&self.wanted, lost.offset, &lost.offsets, tiered, local, steady_ms())
+                }
+            });
+        });
+        update_board(worker, log);
+        let SegmentCheck { segment, missed_offset, .. } = self.wanted;
+        if let Finding::Lost(lost) = finding {
+            worker.tier.board.note(log, TierWork::Check, Some(&lost.cause));
+            set_note(worker, log, lost.offset, true).await;
+            return Ok(self.last_copy_from(&lost).is_some());
+        }
+        if let Some(offset) = missed_offset {
+            worker.tier.board.note_readable(log, segment.end_offset);
+            worker.tier.cache.set_lost(log, segment.id, false);
+            set_note(worker, log, offset, false).await;
+        }
+        Ok(false)
+    }
+
+    fn last_copy_from(&self, lost: &Loss) -> Option<Offset> {
+        self.partition.with_local(|local| self.tiered.log.last_copy_from(&self.wanted.segment, &lost.offsets, local))
+    }
+
     async fn run(&self, worker: &Worker) -> Result<Finding, TierError> {
-        let Some(lost) = self.look(worker).await?.filter(|_| self.is_live()) else { return Ok(Finding::Intact) };
+        let Some(first) = self.look(worker).await?.filter(|_| self.is_live()) else { return Ok(Finding::Intact) };
         // A store without this cluster's `owner` may be a wrong one, or not mounted.
         claim(worker, worker.manager.metadata.image().tier()).await?;
-        let (SegmentCheck { segment, offset, is_local, .. }, loss) = (self.wanted, lost.cause.to_string());
-        let end_offset = lost.end_offset;
-        if !is_local {
-            return Ok(Finding::Lost(Loss { cause: TierError::Lost { loss, end_offset }, ..lost }));
+        let (end_offset, loss) = (first.offsets.end, first.cause.to_string());
+        let lost = match self.wanted.is_local || self.last_copy_from(&first).is_some() {
+            false => Some((first, TierError::PartialCopy.to_string())),
+            true => match self.upload(worker).await {
+                Ok(()) => self.look(worker).await?.map(|rest| (rest, TierError::PartialCopy.to_string())),
+                Err(reason) => Some((self.look(worker).await?.unwrap_or(first), reason)),
+            },
+        };
+        let Some((lost, reason)) = lost else {
+            warn!(partition = %self.partition.id, end_offset, "the store had lost records, and the node has uploaded them again: {loss}");
+            return Ok(Finding::Mended);
+        };
+        let (end_offset, loss) = (lost.offsets.end, lost.cause.to_string());
+        let cause = match self.last_copy_from(&lost) {
+            Some(offset) => TierError::LastCopy { loss, reason, offset, end_offset },
+            None => TierError::Lost { loss, end_offset },
+        };
+        Ok(Finding::Lost(Loss { cause, ..lost }))
+    }
+
+    /// Writes the lost parts again. Where that is not enough, as without the index, it replaces the whole segment.
+    async fn upload(&self, worker: &Worker) -> Result<(), String> {
+        if !self.partition.settings().tier.is_some_and(|settings| settings.uploads) {
+            return Err("remote.log.copy.disable is true".to_owned());
+        }
+        let SegmentCheck { segment, start_offset, .. } = self.wanted;
+        let (log, directory) = (Arc::clone(&self.partition.log), self.tiered.directory.to_string());
+        let parts =
+            PartsUpload { log, directory, segment, start_offset, now_ms: now_ms(), budget: Arc::clone(&worker.budget) };
+        worker.uploader.run(|store| async move { parts.run(&store).await }).await.map_err(|error| error.to_string())?;
+        if self.look(worker).await.map_err(|error| error.to_string())?.is_none() {
+            return Ok(());
         }
         for _ in 0..UPLOADS_MAX {
-            if let Err(reason) = self.replace(worker).await {
-                return Ok(Finding::Lost(Loss {
-                    cause: TierError::LastCopy { loss, reason, offset, end_offset },
-                    ..lost
-                }));
-            }
+            self.replace(worker).await?;
             let producers = read_producers(&worker.store, &self.tiered.directory, &segment).await;
             if !producers.is_err_and(|error| error.is_loss()) {
                 break;
             }
         }
-        warn!(partition = %self.partition.id, end_offset, "the store had lost records, and the node has uploaded them again: {loss}");
-        Ok(self.look(worker).await?.map_or(Finding::Mended, Finding::Lost))
+        Ok(())
     }
 
     async fn look(&self, worker: &Worker) -> Result<Option<Loss>, TierError> {
@@ -210,9 +249,6 @@ impl Check {
     }
 
     async fn replace(&self, worker: &Worker) -> Result<(), String> {
-        if !self.partition.settings().tier.is_some_and(|settings| settings.uploads) {
-            return Err("remote.log.copy.disable is true".to_owned());
-        }
         let (segment, stable_offset) = (self.wanted.segment, self.partition.last_stable_offset());
         let span = self.partition.with_local(|local| self.tiered.log.replacement(&segment, local, stable_offset));
         let span = span.ok_or_else(|| TierError::PartialCopy.to_string())?;

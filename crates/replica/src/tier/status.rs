@@ -48,6 +48,8 @@ pub(super) struct Board {
     /// The ranges that wait for their upload, each with the time at which it became due.
     due: Mutex<BTreeMap<LogId, VecDeque<(Span, i64)>>>,
     failures: Mutex<BTreeMap<(LogId, TierWork), Failure>>,
+    /// The offsets from which replicas keep records that the store has lost.
+    last_copies: Mutex<BTreeMap<LogId, Offset>>,
     /// The reason why the node deletes nothing, if an operator has to act.
     hold: Mutex<Option<String>>,
     logged_ms: Mutex<[Option<i64>; TierWork::ALL.len()]>,
@@ -114,6 +116,13 @@ impl Board {
     /// Forgets the failed read of the segment that ends at `end_offset`, which is in the store again.
     pub(super) fn note_readable(&self, log: LogId, end_offset: Offset) {
         self.failures.lock().retain(|key, failure| *key != (log, TierWork::Read) || failure.end_offset != end_offset);
+    }
+
+    /// Notes the offset from which a replica keeps records that the store has lost, or that it keeps none.
+    pub(super) fn set_last_copy(&self, log: LogId, from: Option<Offset>) {
+        let mut last_copies = self.last_copies.lock();
+        last_copies.remove(&log);
+        last_copies.extend(from.map(|from| (log, from)));
     }
 
     /// Forgets the failed sweeps of the directories that the node no longer sweeps.
@@ -183,6 +192,11 @@ impl TierManager {
             copied_bytes: tier.copied_bytes.value(),
             failures: TierWork::ALL.map(|work| (work, tier.board.failure_counts[work as usize].value())),
         })
+    }
+
+    /// Returns the replicas that keep records which the store has lost, each with the offset from which it keeps them.
+    pub fn last_copies(&self) -> Vec<(LogId, Offset)> {
+        self.tier.iter().flat_map(|tier| tier.board.last_copies.lock().clone()).collect()
     }
 
     /// Returns the status of a replica, if its topic is tiered.

@@ -122,7 +122,10 @@ impl World {
         while let Some(check) = pending.next(&log, self.nodes[id].replica.view(), 0) {
             match self.find_or_replace(id, &check.segment) {
                 Some(()) => pending.on_found(&check),
-                None => pending.on_loss(&check, check.offset, &log, self.nodes[id].replica.view(), 0),
+                None => {
+                    let lost = check.offset..check.segment.end_offset;
+                    pending.on_loss(&check, check.offset, &lost, &log, self.nodes[id].replica.view(), 0);
+                }
             }
         }
         let offset = expired_until.min(log.checked_until(pending.found(start))).max(start);

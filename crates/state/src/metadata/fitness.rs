@@ -6,13 +6,16 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::ids::{BrokerId, LogId, TimestampMs};
+use crate::ids::{BrokerId, LogId, Offset, TimestampMs};
 use crate::metadata::hearing::{Hearing, unheard};
 use crate::metadata::{Image, Partition};
 use crate::rule::{Rule, upheld};
 
 /// The replicas that have reported damaged records. They stay in sync where their partitions cannot spare them.
 pub type DamagedReplicas = BTreeSet<(LogId, BrokerId)>;
+
+/// The replicas that keep records which the object store has lost, each with the offset from which it keeps them.
+pub type LastCopies = BTreeMap<(LogId, BrokerId), Offset>;
 
 /// How well a replica can lead its partition, in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +38,7 @@ pub struct Conditions {
     /// The nodes whose followers take records even on a full disk, because half of its reserve is left.
     with_reserve: BTreeSet<BrokerId>,
     damaged: DamagedReplicas,
+    last_copies: LastCopies,
     /// The nodes that have said which of their replicas are damaged, if any.
     damage_reporters: BTreeSet<BrokerId>,
     /// The time since which the records of one active node do not reach another.
@@ -86,6 +90,17 @@ impl Conditions {
     /// Returns the damaged replicas by the last report of each node.
     pub fn damaged(&self) -> &DamagedReplicas {
         &self.damaged
+    }
+
+    /// Notes all replicas of a node that keep records which the object store has lost.
+    pub fn note_last_copies(&mut self, id: BrokerId, logs: impl Iterator<Item = (LogId, Offset)>) {
+        self.last_copies.retain(|(_, node), _| *node != id);
+        self.last_copies.extend(logs.map(|(log, offset)| ((log, id), offset)));
+    }
+
+    /// Returns those of the nodes that run. A node that is gone must not hold its partitions.
+    pub fn last_copies(&self, image: &Image) -> LastCopies {
+        self.last_copies.iter().filter(|((_, id), _)| image.is_active(*id)).map(|(key, from)| (*key, *from)).collect()
     }
 
     /// Brings the cuts up to date. A cut has lasted after `patience_ms`, within which the reports of all nodes arrive.

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use crate::ids::{BrokerId, LogId, PartitionIndex};
 use crate::metadata::elect::{Edit, Policy};
-use crate::metadata::fitness::DamagedReplicas;
+use crate::metadata::fitness::{DamagedReplicas, LastCopies};
 use crate::metadata::image::Partition;
 use crate::metadata::record::{MoveOriginRecord, Record};
 use crate::metadata::{Controller, Decision, MetadataError};
@@ -28,20 +28,21 @@ pub struct Reassignment {
 impl Controller {
     /// Moves partitions, or begins to: each is there once all its replicas are in sync. Answers stand in the order of the request.
     pub fn reassign_partitions(&self, wanted: &[Reassignment]) -> Decision<Vec<Result<(), MetadataError>>> {
-        self.reassign_by_damage(wanted, &DamagedReplicas::new())
+        self.reassign_by_damage(wanted, &DamagedReplicas::new(), &LastCopies::new())
     }
 
-    /// The same, but it refuses to keep only damaged replicas: the others are needed to mend them.
+    /// The same, but it refuses to keep only damaged replicas: the others are needed to mend them. Nor does it delete a last copy.
     pub fn reassign_by_damage(
         &self,
         wanted: &[Reassignment],
         damaged: &DamagedReplicas,
+        last_copies: &LastCopies,
     ) -> Decision<Vec<Result<(), MetadataError>>> {
         // Each upon what was decided before it: a partition may be named twice.
         let mut decided = self.clone();
         let mut records = Vec::new();
         let reassign = |wanted: &Reassignment| {
-            if let Some(record) = decided.reassign(wanted, damaged)? {
+            if let Some(record) = decided.reassign(wanted, damaged, last_copies)? {
                 // The operator's assignment replaces the one that the cluster would move it back to.
                 if let Record::PartitionChange(change) = &record {
                     let log = LogId { topic: change.topic_id, partition: change.partition };
@@ -57,16 +58,26 @@ impl Controller {
         Decision { records, reply }
     }
 
-    fn reassign(&self, wanted: &Reassignment, damaged: &DamagedReplicas) -> Result<Option<Record>, MetadataError> {
+    fn reassign(
+        &self,
+        wanted: &Reassignment,
+        damaged: &DamagedReplicas,
+        last_copies: &LastCopies,
+    ) -> Result<Option<Record>, MetadataError> {
         let Reassignment { topic: name, partition: index, .. } = wanted;
         let unknown = MetadataError::UnknownTopicOrPartition;
         let topic = self.image.topic(name).ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
         let partition =
             topic.partitions.get(index).ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
         let kept = wanted.replicas.clone().unwrap_or_else(|| partition.original().collect());
-        if !kept.is_empty()
-            && partition.keeps_only_damaged(LogId { topic: topic.id, partition: *index }, &kept, damaged)
-        {
+        let log = LogId { topic: topic.id, partition: *index };
+        if let Some(id) = partition.dropped_last_copy(log, &kept, last_copies).filter(|_| !kept.is_empty()) {
+            return Err(MetadataError::InvalidReplicaAssignment(format!(
+                "The object store has lost records of {name}:{index}, and node {id} may have their last copy. \
+                 Fix: keep that node until it has uploaded them; `cluster status` names the cause and the other ways"
+            )));
+        }
+        if !kept.is_empty() && partition.keeps_only_damaged(log, &kept, damaged) {
             return Err(MetadataError::InvalidReplicaAssignment(format!(
                 "The records of {name}:{index} are damaged on the replicas that stay, so another replica may have the only intact ones. \
                  Fix: start its node and wait for the repair; `cluster status` names the other ways"
@@ -108,6 +119,15 @@ impl Partition {
         let stays = |id: &&BrokerId| target.contains(id) || (has_new_node && !self.adding().contains(id));
         self.replicas.iter().filter(stays).all(|id| damaged.contains(&(log, *id)))
             && self.replicas.iter().any(|id| !stays(&id))
+    }
+
+    /// Returns a node whose last copy of tiered records a move to `target` would delete. A new replica copies what its leader keeps.
+    pub(super) fn dropped_last_copy(&self, log: LogId, target: &[BrokerId], copies: &LastCopies) -> Option<BrokerId> {
+        let has_new_node = target.iter().any(|id| !self.replicas.contains(id) || self.adding().contains(id));
+        let from = |id: &BrokerId| copies.get(&(log, *id)).copied();
+        let kept_from = target.iter().chain(has_new_node.then_some(&self.leader)).filter_map(from).min();
+        let is_dropped = |id: &&BrokerId| from(id).is_some_and(|own| kept_from.is_none_or(|kept| own < kept));
+        self.replicas.iter().find(is_dropped).copied()
     }
 }
 

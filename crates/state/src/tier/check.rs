@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use super::{LocalLog, SegmentId, Span, TieredLog, TieredSegment};
 use crate::ids::{Offset, TimestampMs};
@@ -63,6 +64,8 @@ struct Suspect {
     /// The time of the next check, once a check has confirmed the loss.
     retry_ms: Option<TimestampMs>,
     failed_uploads: u32,
+    /// See [`TieredLog::last_copy_from`].
+    last_copy_from: Option<Offset>,
 }
 
 /// The records of a segment from `offset` to its end. Only a replica with the whole segment can upload it again, so it looks
@@ -82,21 +85,27 @@ pub struct SegmentCheck {
 }
 
 impl TieredLog {
-    /// Returns the checks of a follower that is about to drop its log: those of the segments that it could upload again.
-    pub fn checks_before_restart(&self, local: LocalLog<'_>, stable_offset: Offset) -> Vec<SegmentCheck> {
+    /// Returns the checks of a follower that is about to drop its log: those of all segments of which it has records.
+    pub fn checks_before_restart(&self, local: LocalLog<'_>) -> Vec<SegmentCheck> {
         let check = |segment: &TieredSegment| {
-            let offset = self.replacement(segment, local, stable_offset)?.base_offset;
             Some(SegmentCheck {
                 segment: *segment,
-                offset,
+                offset: self.last_copy_from(segment, &(segment.id.base_offset..segment.end_offset), local)?,
                 start_offset: self.start_offset(),
                 missed_offset: None,
-                is_local: true,
+                is_local: segment.end_offset <= local.end_offset,
                 is_expired: false,
             })
         };
         let segments = self.segments_from(local.start_offset);
-        segments.take_while(|segment| segment.end_offset <= local.end_offset).filter_map(check).collect()
+        segments.take_while(|segment| segment.id.base_offset < local.end_offset).filter_map(check).collect()
+    }
+
+    /// Returns the first offset of `segment` on the disk of a replica, if that has one of the `lost` records.
+    pub fn last_copy_from(&self, segment: &TieredSegment, lost: &Range<Offset>, local: LocalLog<'_>) -> Option<Offset> {
+        let from = segment.id.base_offset.max(local.start_offset).max(self.start_offset());
+        let until = lost.end.min(local.end_offset);
+        (from.max(lost.start) < until && self.agrees_before(until, local)).then_some(from)
     }
 }
 
@@ -110,6 +119,11 @@ impl PendingChecks {
     /// Returns whether a check has found a loss that no upload has mended.
     pub fn has_loss(&self) -> bool {
         self.suspects.values().any(|suspect| suspect.retry_ms.is_some())
+    }
+
+    /// Returns the offset from which the replica keeps records that the store has lost.
+    pub fn last_copy_from(&self) -> Option<Offset> {
+        self.suspects.values().find_map(|suspect| suspect.last_copy_from)
     }
 
     /// Returns whether no result waits for its deletion, and no suspect for a retry.
@@ -131,8 +145,9 @@ impl PendingChecks {
     pub fn next(&mut self, log: &TieredLog, local: LocalLog<'_>, now_ms: TimestampMs) -> Option<SegmentCheck> {
         let (start_offset, mut has_other) = (local.start_offset.max(log.start_offset()), false);
         let is_local = |end_offset: Offset| start_offset < end_offset && end_offset <= local.end_offset;
-        self.suspects.retain(|end, _| {
-            log.segment_before(*end).is_some() && (is_local(*end) || !core::mem::replace(&mut has_other, true))
+        self.suspects.retain(|end, suspect| {
+            let is_kept = is_local(*end) || suspect.last_copy_from.is_some();
+            log.segment_before(*end).is_some() && (is_kept || !core::mem::replace(&mut has_other, true))
         });
         let from = start_offset.max(log.checked_until(self.found(start_offset)));
         let expired = log.segments_from(from).next().filter(|_| from < self.expired_until);
@@ -176,11 +191,12 @@ impl PendingChecks {
         }
     }
 
-    /// The store lacks the record at `offset`, and the replica has not uploaded it.
+    /// The store lacks the record at `offset` with the others of `lost`, and the replica has not uploaded them.
     pub fn on_loss(
         &mut self,
         check: &SegmentCheck,
         offset: Offset,
+        lost: &Range<Offset>,
         log: &TieredLog,
         local: LocalLog<'_>,
         now_ms: TimestampMs,
@@ -189,7 +205,8 @@ impl PendingChecks {
         let suspect = self.suspects.entry(check.segment.end_offset).or_default();
         let retry_ms = Some(now_ms + (RECHECK_MS << suspect.failed_uploads));
         let failed_uploads = if check.is_local { DOUBLINGS_MAX.min(suspect.failed_uploads + 1) } else { 0 };
-        *suspect = Suspect { missed_offset: Some(offset), retry_ms, failed_uploads };
+        let last_copy_from = log.last_copy_from(&check.segment, lost, local);
+        *suspect = Suspect { missed_offset: Some(offset), retry_ms, failed_uploads, last_copy_from };
     }
 }
 
@@ -220,7 +237,14 @@ mod tests {
         let checked = Vec::from_iter(core::iter::from_fn(|| {
             let check = pending.next(&log, local, now_ms)?;
             match lost.contains(&check.segment.id.base_offset) {
-                true => pending.on_loss(&check, check.offset, &log, local, now_ms),
+                true => pending.on_loss(
+                    &check,
+                    check.offset,
+                    &(check.offset..check.segment.end_offset),
+                    &log,
+                    local,
+                    now_ms,
+                ),
                 false => pending.on_found(&check),
             }
             Some(check.segment.id.base_offset)
@@ -273,6 +297,28 @@ mod tests {
             .take(9),
         );
         assert_eq!(mended, [30, 20, 40, 50]);
+    }
+
+    #[test]
+    fn a_follower_checks_each_segment_of_which_it_has_a_record() {
+        let (mut log, mut epochs, mut diverged) =
+            (TieredLog::default(), LeaderEpochs::default(), LeaderEpochs::default());
+        epochs.assign(1, 0);
+        (0..6).for_each(|number| log.push(segment(number * 10), epochs.entries()));
+        diverged.assign(1, 0);
+        diverged.assign(2, 42);
+        let checks = |epochs| {
+            let checks = log.checks_before_restart(LocalLog { end_offset: 45, ..local(epochs) });
+            Vec::from_iter(checks.iter().map(|check| (check.offset, check.is_local)))
+        };
+        assert_eq!(checks(&epochs), [(25, true), (30, true), (40, false)]);
+        assert_eq!(checks(&diverged), [(25, true), (30, true)]);
+        let kept =
+            |base, lost| log.last_copy_from(&segment(base), &lost, LocalLog { end_offset: 45, ..local(&epochs) });
+        assert_eq!(
+            [kept(20, 20..25), kept(20, 24..26), kept(40, 44..50), kept(40, 45..50)],
+            [None, Some(25), Some(40), None]
+        );
     }
 
     #[test]

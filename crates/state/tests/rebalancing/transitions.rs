@@ -1,6 +1,6 @@
 //! Changes that are called off, and directories that are given up.
 
-use chronik_state::metadata::fitness::DamagedReplicas;
+use chronik_state::metadata::fitness::{DamagedReplicas, LastCopies};
 use chronik_state::metadata::members::{Command, LogEnds, RefusalKind};
 use chronik_state::metadata::offline::{ReplicaChange, ReplicaEvent};
 use chronik_state::metadata::record::{NO_LEADER, Record};
@@ -117,8 +117,42 @@ fn no_copy_is_dropped_or_given_up_for_damaged_ones() {
         let replaced = controller.change_members_by_logs(&replace, None, &[], &LogEnds::new(), &damaged);
         let wanted =
             Reassignment { topic: topic.clone(), partition: 0, replicas: Some(vec![1, 2]), may_change_count: true };
-        let moved = controller.reassign_by_damage(&[wanted], &damaged);
+        let moved = controller.reassign_by_damage(&[wanted], &damaged, &LastCopies::new());
         assert_eq!([replaced.reply.is_err(), moved.reply[0].is_err()], [is_refused; 2], "{nodes:?}");
+    }
+}
+
+#[test]
+fn no_move_deletes_the_last_copy_of_tiered_records() {
+    let mut cluster = Cluster::new(4, 0);
+    cluster.create(1, 3, |_| 1);
+    let (log, held) = cluster.image().partitions().next().map(|(log, held)| (log, held.clone())).unwrap();
+    let topic = cluster.image().topic_by_id(log.topic).unwrap().name.clone();
+    let [leader, second, third] = held.replicas[..] else { panic!("three replicas") };
+    let spare = 10 - leader - second - third;
+    let controller = Controller::new(Default::default(), cluster.image().clone());
+    for (holders, target, is_refused) in [
+        (vec![(second, 10)], vec![leader, third, spare], true),
+        (vec![(second, 10)], vec![second], false),
+        (vec![(leader, 10)], vec![second, third], true),
+        (vec![(leader, 10)], vec![spare], false),
+        (vec![(leader, 10), (second, 10)], vec![second], false),
+        (vec![(leader, 20), (second, 10)], vec![leader, third, spare], true),
+    ] {
+        let copies = LastCopies::from_iter(holders.iter().map(|(id, from)| ((log, *id), *from)));
+        let wanted =
+            Reassignment { topic: topic.clone(), partition: 0, replicas: Some(target), may_change_count: true };
+        let moved = controller.reassign_by_damage(&[wanted], &DamagedReplicas::new(), &copies);
+        assert_eq!(moved.reply[0].is_err(), is_refused, "{holders:?}");
+    }
+    let remove = Command::RemoveNode { id: second, force: false, fewer_copies: false, accept_data_loss: false };
+    cluster.command(remove).unwrap();
+    for (copies, is_moving) in [([((log, second), 10)].into(), false), (LastCopies::new(), true)] {
+        cluster.reconciler.note_last_copies(copies);
+        for _ in 0..5 {
+            cluster.step();
+        }
+        assert_eq!(cluster.image().partitions().next().unwrap().1.replicas.contains(&spare), is_moving);
     }
 }
 
@@ -132,7 +166,8 @@ fn a_move_is_not_called_off_for_a_damaged_origin() {
     cluster.decide(|controller| controller.reassign_partitions(&to(Some(vec![origin % 3 + 1]))))[0].as_ref().unwrap();
     let controller = Controller::new(Default::default(), cluster.image().clone());
     for back in [None, Some(vec![origin]), Some(vec![(origin + 1) % 3 + 1])] {
-        assert!(controller.reassign_by_damage(&to(back.clone()), &[(log, origin)].into()).reply[0].is_err());
+        let damaged = [(log, origin)].into();
+        assert!(controller.reassign_by_damage(&to(back.clone()), &damaged, &LastCopies::new()).reply[0].is_err());
         assert!(controller.reassign_partitions(&to(back)).reply[0].is_ok());
     }
 }

@@ -1,18 +1,19 @@
 //! Looks for the records of a segment in the store, before a replica deletes its own copy.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use chronik_state::ids::Offset;
 use chronik_state::tier::SegmentCheck;
 
-use super::{TierError, UploadBudget, names, read_chunk, read_index};
+use super::{ChunkEntry, TierError, UploadBudget, names, read_chunk, read_index};
 use crate::Store;
 
 /// A record that the store lacks.
 pub struct Loss {
     pub offset: Offset,
-    /// The end of the records that are lost with it.
-    pub end_offset: Offset,
+    /// The records that are lost with it.
+    pub offsets: Range<Offset>,
     /// Names the object.
     pub cause: TierError,
 }
@@ -30,7 +31,8 @@ pub async fn check(
     let index = match read_index(store, partition, &segment).await {
         Ok(index) => index,
         Err(cause) => {
-            return found(Loss { offset: missed_offset.unwrap_or(offset), end_offset: segment.end_offset, cause });
+            let offsets = segment.id.base_offset..segment.end_offset;
+            return found(Loss { offset: missed_offset.unwrap_or(offset), offsets, cause });
         }
     };
     let directory = names::segment(partition, segment.id);
@@ -51,7 +53,10 @@ pub async fn check(
         if let Err(cause) = read {
             let last = index.chunks.iter().rfind(|last| last.part == entry.part && is_long_enough != Some(true));
             let offset = missed_offset.filter(|_| Some(entry) == missed).unwrap_or(entry.end_offset - 1);
-            return found(Loss { offset, end_offset: last.unwrap_or(entry).end_offset, cause });
+            let is_intact = |other: &&ChunkEntry| other.part != entry.part || is_long_enough.is_some();
+            let before = index.chunks.iter().filter(is_intact).rfind(|other| other.end_offset < entry.end_offset);
+            let base_offset = before.map_or(segment.id.base_offset, |before| before.end_offset);
+            return found(Loss { offset, offsets: base_offset..last.unwrap_or(entry).end_offset, cause });
         }
     }
     Ok(None)

@@ -6,6 +6,7 @@ mod cost;
 mod format;
 pub mod names;
 mod owner;
+mod parts;
 mod read;
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ pub use check::{Loss, check};
 pub use cost::Cost;
 pub use format::{Chunk, ChunkEntry, Index};
 pub use owner::claim;
+pub use parts::PartsUpload;
 pub use read::{read_checked, read_chunk, read_index, read_producers};
 pub use upload::{Replacement, Retry, SegmentUpload, Uploaded};
 pub use upload_budget::UploadBudget;
@@ -39,7 +41,7 @@ pub enum TierError {
     )]
     LastCopy { loss: String, reason: String, offset: i64, end_offset: i64 },
     #[error(
-        "the store has lost records ({loss}). A replica that has their whole segment uploads it again within a minute. Otherwise restore \
+        "the store has lost records ({loss}). A replica that has them uploads them again within a minute. Otherwise restore \
          the object, or give up the records before offset {end_offset} with DeleteRecords"
     )]
     Lost { loss: String, end_offset: i64 },

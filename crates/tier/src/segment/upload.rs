@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::format::ABORTED_BYTES;
-use super::{Chunk, ChunkEntry, Index, TierError, UploadBudget, names, read_producers};
+use super::{Chunk, ChunkEntry, Index, TierError, UploadBudget, names, read_index, read_producers};
 use crate::{ErrorKind, Store};
 
 /// The default of a consumer's `max.partition.fetch.bytes`.
@@ -116,14 +116,25 @@ impl SegmentUpload {
             epochs: LeaderEpochs::default(),
             producers: self.producers_at_start(store).await?,
         };
-        let mut offset = self.span.base_offset;
+        let (mut offset, replaced) = (self.span.base_offset, self.replaced_index(store).await?);
         while offset < self.span.end_offset {
             let began = Instant::now();
-            let chunk = writer.add_chunk(offset).await?;
+            // Nodes up to version 0.20.5 know a cached chunk by its end alone, so no new chunk reaches further back than an old one.
+            let end_offset = replaced.chunks_from(offset).first().map_or(self.span.end_offset, |old| old.end_offset);
+            let chunk = writer.add_chunk(offset, end_offset).await?;
             offset = chunk.end_offset;
             self.budget.pace(began, chunk.bytes()).await;
         }
         writer.finish().await
+    }
+
+    /// Returns an empty index for a first upload, or if the store has lost it.
+    async fn replaced_index(&self, store: &Store) -> Result<Index, TierError> {
+        let Some(replaced) = &self.replaces else { return Ok(Index::default()) };
+        match read_index(store, &self.directory, &replaced.segment).await {
+            Err(error) if error.is_loss() => Ok(Index::default()),
+            read => read,
+        }
     }
 
     fn read_request(&self, offset: Offset) -> ReadRequest {
@@ -187,9 +198,14 @@ impl Retry {
 }
 
 impl Writer<'_> {
-    async fn add_chunk(&mut self, offset: Offset) -> Result<ChunkEntry, TierError> {
+    async fn add_chunk(&mut self, offset: Offset, end_offset: Offset) -> Result<ChunkEntry, TierError> {
         let SegmentUpload { ref log, now_ms, .. } = *self.upload;
-        let (read, aborted) = log.read_with_aborted(self.upload.read_request(offset))?;
+        let request = self.upload.read_request(offset);
+        let (read, aborted) = match log.read_with_aborted(ReadRequest { end_offset, ..request })? {
+            // A filler of this replica spans `end_offset`.
+            (read, _) if read.next_offset <= offset => log.read_with_aborted(request)?,
+            read => read,
+        };
         if read.next_offset <= offset {
             return Err(TierError::LogChanged);
         }

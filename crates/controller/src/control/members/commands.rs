@@ -122,6 +122,12 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
             "node {id} has damaged records, whose moves may wait for their repair: see chronik-server cluster status"
         )
     }));
+    let last_copies = control.metadata.last_copies().into_keys().filter(|_| image.has_member_changes());
+    report.obstacles.extend(BTreeSet::from_iter(last_copies.map(|(_, id)| id)).into_iter().map(|id| {
+        format!(
+            "node {id} keeps records that the object store has lost, whose moves may wait for their upload: see chronik-server cluster status"
+        )
+    }));
     let (voters_max, lists_moves) = (control.config.voters_max, request.dry_run);
     Ok(on_another_thread(move || {
         report.nodes = report::nodes(&image, &quorum, voters_max);

@@ -72,6 +72,7 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
     // A step may remove the replica that a damaged one needs.
     let Ok(damaged) = control.cluster.reported_damage() else { return Ok(()) };
     reconciler.borrow_mut().note_damaged(damaged);
+    reconciler.borrow_mut().note_last_copies(control.metadata.last_copies());
     let decide = |controller: &Controller, voters: Option<&[u64]>| {
         // On a copy: a step that has to wait for leaders is decided again.
         let mut next = reconciler.borrow().clone();

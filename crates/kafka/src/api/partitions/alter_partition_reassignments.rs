@@ -89,7 +89,8 @@ async fn reassign(request: &Request<'_, PartitionApis>, wanted: &[Reassignment])
         Ok(damaged) => damaged,
         Err(error) => return vec![Err(Failure::from(error)); wanted.len()],
     };
-    let decide = |controller: &Controller| controller.reassign_by_damage(wanted, &damaged);
+    let last_copies = apis.metadata.last_copies();
+    let decide = |controller: &Controller| controller.reassign_by_damage(wanted, &damaged, &last_copies);
     match apis.metadata.submit_planned(request.thread(), decide).await {
         Ok(results) => {
             let results = Vec::from_iter(results.into_iter().map(|result| result.map_err(Failure::from)));

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use super::{LEVEL, Plan, PlannedMove};
 use crate::ids::{BrokerId, LogId};
 use crate::metadata::elect::Edit;
-use crate::metadata::fitness::DamagedReplicas;
+use crate::metadata::fitness::{DamagedReplicas, LastCopies};
 use crate::metadata::record::{BrokerRecord, MoveOriginRecord, NO_LEADER, RebalanceRecord, Record, Transition};
 use crate::metadata::{Controller, Decision, Image, Partition};
 use crate::rule::{Rule, upheld};
@@ -57,6 +57,7 @@ pub struct Reconciler {
     fenced_since_ms: BTreeMap<BrokerId, (Option<u64>, i64)>,
     execution: Option<Execution>,
     damaged: DamagedReplicas,
+    last_copies: LastCopies,
 }
 
 #[derive(Debug, Clone)]
@@ -74,7 +75,8 @@ type Step = Decision<Option<Milestone>>;
 
 impl Reconciler {
     pub fn new(timeouts: Timeouts) -> Self {
-        Reconciler { timeouts, fenced_since_ms: BTreeMap::new(), execution: None, damaged: DamagedReplicas::new() }
+        let (damaged, last_copies) = Default::default();
+        Reconciler { timeouts, fenced_since_ms: BTreeMap::new(), execution: None, damaged, last_copies }
     }
 
     /// Notes since when nodes are fenced. `now_ms` is of a monotonic clock.
@@ -89,6 +91,11 @@ impl Reconciler {
     /// Takes the present reports of damage. A move that would keep only such replicas waits for their repair.
     pub fn note_damaged(&mut self, damaged: DamagedReplicas) {
         self.damaged = damaged;
+    }
+
+    /// Takes the present reports of last copies. A move that would delete one waits for its upload.
+    pub fn note_last_copies(&mut self, last_copies: LastCopies) {
+        self.last_copies = last_copies;
     }
 
     /// Returns the nodes whose votes go to observers.
@@ -149,7 +156,7 @@ impl Reconciler {
         }
         if let Some(execution) = self.execution.as_mut().filter(|execution| execution.plan.fits(image)) {
             if !execution.waiting.is_empty() {
-                return plain(execution.start_moves(image, &self.damaged));
+                return plain(execution.start_moves(image, &self.damaged, &self.last_copies));
             }
             if image.rebalance().is_active && execution.completes_rebalance() && image.own_moves().next().is_none() {
                 self.execution = None;
@@ -226,7 +233,7 @@ impl Execution {
         })
     }
 
-    fn start_moves(&mut self, image: &Image, damaged: &DamagedReplicas) -> Vec<Record> {
+    fn start_moves(&mut self, image: &Image, damaged: &DamagedReplicas, last_copies: &LastCopies) -> Vec<Record> {
         let mut incoming: BTreeMap<BrokerId, (usize, u64)> = BTreeMap::new();
         let count = |incoming: &mut BTreeMap<BrokerId, (usize, u64)>, id: BrokerId, bytes: u64| {
             let (replicas, total_bytes) = incoming.entry(id).or_default();
@@ -255,7 +262,8 @@ impl Execution {
             }
             let has_log = |id: &BrokerId| image.broker(*id).is_some_and(|node| node.raft_id().is_some());
             let drops_log = partition.replicas.iter().any(|id| !planned.to.contains(id) && has_log(id));
-            if drops_log && partition.keeps_only_damaged(log, &planned.to, damaged) {
+            let drops_last_copy = partition.dropped_last_copy(log, &planned.to, last_copies).is_some();
+            if drops_last_copy || (drops_log && partition.keeps_only_damaged(log, &planned.to, damaged)) {
                 return true;
             }
             planned.added().for_each(|id| count(&mut incoming, id, planned.bytes));
