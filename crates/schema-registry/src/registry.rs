@@ -167,6 +167,12 @@ impl Registry {
         Some(self.state.versions(entry.subject).filter(counts).map(|entry| entry.version.id).collect())
     }
 
+    /// Returns the ids of those versions that are not deleted.
+    pub fn closest_live_versions(&self, id: SchemaId, subjects: &TopicSubjects) -> Option<Vec<i32>> {
+        let (entry, _) = subjects.closest(&self.state, id)?;
+        Some(self.state.live_versions(entry.subject).map(|entry| entry.version.id).collect())
+    }
+
     /// Returns the id and the schema of the latest version of a topic's first subject.
     pub fn latest_schema(&self, subjects: &TopicSubjects) -> Option<(i32, Arc<Schema>)> {
         let entry = subjects.latest(&self.state)?;

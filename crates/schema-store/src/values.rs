@@ -49,6 +49,12 @@ impl ValueSchemas {
             .map(Option::unwrap_or_default)
     }
 
+    /// Returns those of [`ValueSchemas::versions`] that are not deleted.
+    pub fn live_versions(&self, id: i32) -> Result<Vec<i32>, String> {
+        self.find(&|registry, subjects| registry.closest_live_versions(SchemaId::Id(id), subjects))
+            .map(Option::unwrap_or_default)
+    }
+
     /// Returns the latest version of the subject `TOPIC-value`.
     pub fn latest(&mut self) -> Result<Option<Numbered>, String> {
         self.find_current(&Registry::latest_schema)

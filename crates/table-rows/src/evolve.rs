@@ -2,7 +2,7 @@
 //!
 //! Columns are only added, renamed or widened. So every file that was written stays valid, and no field ID is used twice.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use chronik_iceberg::{Field as Column, Type as ColumnType};
 use chronik_schema::{Field, RecordError, Struct, Type};
@@ -27,6 +27,8 @@ pub(crate) struct Source<'a> {
     pub(crate) arranges_columns: bool,
     /// The columns after this one are of skipped versions, and in no file. They stay only if this schema needs them.
     pub(crate) last_used_column_id: Option<i32>,
+    /// The ranks of the versions of its subject that are not deleted; `None` where numbers identify no fields.
+    pub(crate) compared: Option<&'a BTreeSet<i32>>,
 }
 
 /// Returns the new mapping and the plan. An error makes the records of the schema bad rows.
@@ -50,6 +52,7 @@ pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping,
     if let Some(last_used) = source.last_used_column_id {
         let ids = HashSet::<i32>::from_iter(evolved.fields.iter().flat_map(ids_of));
         evolved.origins.retain(|id, _| ids.contains(id));
+        evolved.origins.values_mut().for_each(|origin| _ = origin.split_from.take_if(|id| !ids.contains(id)));
         evolved.last_column_id = ids.into_iter().fold(last_used, i32::max);
     }
     let layout = Layout::of(&evolved.fields);
@@ -127,8 +130,8 @@ impl Evolver<'_> {
         }
         // Connect's converter numbers the fields anew when a column of the database is dropped.
         let message = members.struct_name.filter(|_| !self.source.unwraps_debezium);
-        let mut scope =
-            Scope { schema_id: self.source.schema_id, message, aliases: members.struct_aliases, is_renumbered: false };
+        let Source { schema_id, compared, .. } = *self.source;
+        let mut scope = Scope { schema_id, message, aliases: members.struct_aliases, is_renumbered: false, compared };
         self.forget_false_names(columns);
         let origins = Vec::from_iter(columns.iter().filter_map(|column| self.origins.get(&column.id)));
         scope.is_renumbered = scope.shows_renumbering(members.fields, &origins);
@@ -144,10 +147,17 @@ impl Evolver<'_> {
         let found = self.find(columns, members, scope);
         let (mut steps, mut unnamed) = (skips(members.fields.len()), Vec::new());
         let (last_used, mut filled) = (self.source.last_used_column_id.unwrap_or(i32::MAX), HashSet::new());
+        let unfilled = self.unfilled(columns, &found);
         for (position, field) in members.with_columns() {
             let (index, evidence) = match found[position] {
                 Some((index, evidence)) => (index, Some(evidence)),
-                None => (self.add(columns, field, is_branch)?, None),
+                None => {
+                    // The values of a struct that becomes a union, or back, go to other members.
+                    let is_other_kind = |origin: &Origin| depth > 1 && !members.may_fill(origin);
+                    let is_half = |origin: &Origin| is_other_kind(origin) || scope.may_continue(field, origin);
+                    let split_from = unfilled.iter().copied().find(|id| is_half(&self.origins[id]));
+                    (self.add(columns, field, is_branch, split_from)?, None)
+                }
             };
             let mut origin = self.origins[&columns[index].id].clone();
             let origins = columns.iter().filter_map(|column| self.origins.get(&column.id));
@@ -197,6 +207,13 @@ impl Evolver<'_> {
         Ok(steps)
     }
 
+    /// Returns the IDs of the columns that have an origin, and that no member has `found`.
+    fn unfilled(&self, columns: &[Column], found: &[Option<(usize, Evidence)>]) -> Vec<i32> {
+        let filled = HashSet::<usize>::from_iter(found.iter().flatten().map(|(index, _)| *index));
+        let others = columns.iter().enumerate().filter(|(index, _)| !filled.contains(index));
+        others.map(|(_, column)| column.id).filter(|id| self.origins.contains_key(id)).collect()
+    }
+
     /// Removes the columns of skipped versions. One stays if its former name keeps older records out of another that stays.
     fn remove_unneeded(&self, columns: &mut Vec<Column>, is_used: impl Fn(i32) -> bool) {
         let (mut staying, mut unneeded): (Vec<_>, Vec<_>) =
@@ -213,12 +230,7 @@ impl Evolver<'_> {
     fn find(&self, columns: &[Column], members: Members<'_>, scope: Scope<'_>) -> Vec<Option<(usize, Evidence)>> {
         let mut candidates = vec![Vec::new(); members.fields.len()];
         for (index, column) in columns.iter().enumerate() {
-            // A struct can become a union, whose branches are named after their types.
-            let is_of_same_kind = |origin: &&Origin| match members.struct_name {
-                Some(_) => !origin.is_branch,
-                None => origin.records.is_empty() && origin.numbers.is_empty(),
-            };
-            let Some(origin) = self.origins.get(&column.id).filter(is_of_same_kind) else { continue };
+            let Some(origin) = self.origins.get(&column.id).filter(|origin| members.may_fill(origin)) else { continue };
             let rivals = if origin.former.is_empty() { Rivals::default() } else { self.rivals(columns, index) };
             for (position, field) in members.with_columns() {
                 let holds =
@@ -250,13 +262,26 @@ impl Evolver<'_> {
         }
     }
 
-    fn add(&mut self, columns: &mut Vec<Column>, field: &Field, is_branch: bool) -> Result<usize, RecordError> {
+    fn add(
+        &mut self,
+        columns: &mut Vec<Column>,
+        field: &Field,
+        is_branch: bool,
+        split_from: Option<i32>,
+    ) -> Result<usize, RecordError> {
         let column = self.new_column("", &field.kind)?;
         let unused = FirstUse { record: (i64::MAX, i32::MAX, i64::MAX), position: 0, is_branch };
         let first = self.source.arranges_columns.then_some(unused);
         self.origins.insert(
             column.id,
-            Origin { name: field.name.clone(), is_json: is_json(&field.kind), is_branch, first, ..Origin::default() },
+            Origin {
+                name: field.name.clone(),
+                is_json: is_json(&field.kind),
+                is_branch,
+                first,
+                split_from,
+                ..Origin::default()
+            },
         );
         columns.push(column);
         Ok(columns.len() - 1)
@@ -312,6 +337,14 @@ impl Evolver<'_> {
 }
 
 impl<'a> Members<'a> {
+    /// A struct can become a union, whose branches are named after their types.
+    fn may_fill(self, origin: &Origin) -> bool {
+        match self.struct_name {
+            Some(_) => !origin.is_branch,
+            None => origin.records.is_empty() && origin.numbers.is_empty(),
+        }
+    }
+
     /// Leaves out the null of a union.
     fn with_columns(self) -> impl Iterator<Item = (usize, &'a Field)> {
         self.fields.iter().enumerate().filter(move |(_, field)| self.struct_name.is_some() || field.kind != Type::Null)
@@ -359,7 +392,7 @@ fn is_json(kind: &Type) -> bool {
 }
 
 /// Returns whether the column holds the values of the type, once it is widened and its structs have all fields.
-fn can_hold(column: &ColumnType, kind: &Type) -> bool {
+pub(crate) fn can_hold(column: &ColumnType, kind: &Type) -> bool {
     match (column, shape(kind)) {
         (_, Shape::Leaf(wanted, _)) => *column == wanted || widens(column, &wanted) || widens(&wanted, column),
         (ColumnType::Struct(_), Shape::Members(_)) => true,

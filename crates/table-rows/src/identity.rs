@@ -51,6 +51,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) aliases: &'a [String],
     /// Only the name identifies a field of the message.
     pub(crate) is_renumbered: bool,
+    /// See [`Source::compared`](crate::evolve::Source::compared).
+    pub(crate) compared: Option<&'a BTreeSet<i32>>,
 }
 
 /// The reasons to take a field for the origin of a column, in the order in which the field prefers its columns.
@@ -131,7 +133,7 @@ impl Scope<'_> {
                 _ if !has_number => None,
                 Some(until) => Some(Evidence::NumberAndFormerName(until)),
                 None if origin.name == field.name => Some(Evidence::NumberAndName),
-                None => is_within.then_some(Evidence::Number),
+                None => (is_within && self.was_compared_with(origin.span(message).last)).then_some(Evidence::Number),
             };
         }
         // A rename speaks only for its own record or message: other types of event in the topic may have a field of that name.
@@ -152,6 +154,20 @@ impl Scope<'_> {
             _ if self.schema_id < origin.schema || is_shared() => None,
             _ => aliases(field).any(|alias| *alias == origin.name).then_some(Evidence::Alias),
         }
+    }
+
+    /// Returns whether a field that gets a new column may be the one that has filled another, which it cannot continue.
+    pub(crate) fn may_continue(self, field: &Field, origin: &Origin) -> bool {
+        let span = origin.span(self.message.unwrap_or_default());
+        let is_doubted = self.has_number(field, origin) == Some(true) && !self.was_compared_with(span.last);
+        origin.name == field.name
+            || aliases(field).any(|alias| *alias == origin.name)
+            || (is_doubted && span.reaches(self.schema_id))
+    }
+
+    /// An equal number proves a rename only between versions that the registry has compared.
+    fn was_compared_with(self, other: i32) -> bool {
+        self.compared.is_none_or(|compared| compared.contains(&self.schema_id) && compared.contains(&other))
     }
 
     /// Returns whether the columns show that the numbers of the message have shifted: a name that two schemas have is no rename.

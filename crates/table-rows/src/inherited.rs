@@ -83,7 +83,8 @@ fn collect_renames(columns: &[Column], parents: &[String], origins: &Origins, re
     }
 }
 
-fn members(kind: &Type) -> &[Column] {
+/// Returns the columns of the struct within a type.
+pub(crate) fn members(kind: &Type) -> &[Column] {
     match kind {
         Type::Struct(columns) => columns,
         Type::List(inner) | Type::Map(_, inner) => members(&inner.kind),

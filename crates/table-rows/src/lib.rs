@@ -38,6 +38,7 @@ mod merge;
 mod placeholder;
 mod plans;
 mod record;
+mod retired;
 mod row_group;
 mod shred;
 mod span;

@@ -90,6 +90,9 @@ pub(crate) struct Origin {
     /// the replaced table had a rename there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reused_from: Option<i32>,
+    /// The ID of another column that may have values of the same field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) split_from: Option<i32>,
     /// Set until the table has first caught up with the column. An earlier record may still change its name and place.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) first: Option<FirstUse>,
@@ -259,6 +262,11 @@ impl Mapping {
             .filter_map(|origin| origin.reused_from)
             .filter(|from| lowest < *from && *from <= highest)
             .count()
+    }
+
+    /// Counts the columns whose field may have further values in another, as after a change of its type.
+    pub fn split_columns(&self) -> usize {
+        self.origins.values().filter_map(|origin| origin.split_from).filter(|id| self.origins.contains_key(id)).count()
     }
 
     /// Returns the number that stands for a schema in the [`Origins`].

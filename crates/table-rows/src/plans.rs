@@ -13,6 +13,7 @@ use serde::de::IgnoredAny;
 use crate::evolve::{Source, evolve};
 use crate::mapping::Mapping;
 use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
+use crate::retired::with_retired;
 use crate::shred::{Counter, Place, Shredder};
 use crate::step::Step;
 use crate::versions::evolve_version;
@@ -238,7 +239,12 @@ impl Plans {
         if let Some(planned) = self.by_schema.get(&key) {
             return Ok(planned.clone()?);
         }
-        let (tree, has_twin) = (schema.tree(message), schema.has_twin(message));
+        let (tree, has_twin) = match (schema.tree(message), schema.has_twin(message)) {
+            (Ok(tree), has_twin) if schema.format() == Format::Json && !self.unwraps_debezium => {
+                (Ok(with_retired(tree, id, &self.mapping, lookup.schemas)?), has_twin)
+            }
+            other => other,
+        };
         let planned = self.plan(tree, Encoding::Registered { schema, has_twin }, lookup)?;
         self.by_schema.insert(key, planned.clone());
         Ok(planned?)
@@ -318,6 +324,7 @@ impl Plans {
             unwraps_debezium,
             arranges_columns,
             last_used_column_id: None,
+            compared: None,
         };
         let evolved = match &encoding {
             Encoding::Registered { schema, .. } => {

@@ -57,6 +57,9 @@ pub trait Schemas {
     /// Returns the IDs of the versions of a schema's subject, the oldest first.
     fn versions(&mut self, id: i32) -> Result<Vec<i32>, Unavailable>;
 
+    /// Returns those of the versions that are not deleted. The registry has compared each with the one before it.
+    fn live_versions(&mut self, id: i32) -> Result<Vec<i32>, Unavailable>;
+
     /// Tells whose subjects have a schema. An unknown one has no topic.
     fn owner(&mut self, id: SchemaId) -> Result<SchemaOwner, Unavailable>;
 

@@ -24,6 +24,11 @@ impl Span {
         self.before.is_none_or(|before| before < schema_id) && self.after.is_none_or(|after| schema_id < after)
     }
 
+    /// Returns whether no schema between the span and this one is known to lack the field.
+    pub(crate) fn reaches(self, schema_id: i32) -> bool {
+        self.contains(schema_id) || self.before == Some(schema_id) || self.after == Some(schema_id)
+    }
+
     /// Returns the span that contains no other schema, whether its ID is higher or lower.
     pub(crate) fn ended(self) -> Self {
         self.without_field(self.last.saturating_sub(1)).without_field(self.last.saturating_add(1))

@@ -12,7 +12,7 @@ use crate::record::{Registered, Schemas, Unavailable};
 use crate::step::Step;
 
 /// The newest ones count.
-const EARLIER_MAX: usize = 64;
+pub(crate) const EARLIER_MAX: usize = 64;
 
 /// The name that a version has for each number of each Protobuf message.
 type Numbers = HashMap<(String, Option<u32>), String>;
@@ -30,7 +30,8 @@ pub(crate) fn evolve_version(
     }
     let versions = schemas.versions(source.schema_id)?;
     let mapping = &with_ranks(mapping, &versions, source.schema_id);
-    let source = &Source { schema_id: mapping.rank(source.schema_id), ..*source };
+    let compared = BTreeSet::from_iter(schemas.live_versions(source.schema_id)?.into_iter().map(|id| mapping.rank(id)));
+    let source = &Source { schema_id: mapping.rank(source.schema_id), compared: Some(&compared), ..*source };
     let direct = evolve(mapping, source);
     if direct.as_ref().is_ok_and(|(evolved, _)| is_known(mapping, evolved)) {
         return Ok(direct);

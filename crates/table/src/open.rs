@@ -143,7 +143,8 @@ impl<'a> OpenTable<'a> {
         let files = self.manifests.iter().map(live_files).sum();
         let stale_rows = self.progress.doubled_rows.saturating_add(self.progress.undeleted_rows).min(rows);
         let is_level_13 = self.context.tables.handles.metadata.image().is_level_13();
-        let flaws = Flaws { mixed_columns: self.mapping.mixed_columns() as u64, ..self.progress.flaws() };
+        let (mixed_columns, split_columns) = (self.mapping.mixed_columns() as u64, self.mapping.split_columns() as u64);
+        let flaws = Flaws { mixed_columns, split_columns, ..self.progress.flaws() };
         Head {
             directory: self.loaded.address.directory.clone(),
             metadata_location: self.loaded.metadata_location.clone(),

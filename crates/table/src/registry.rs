@@ -65,8 +65,8 @@ impl Registry {
             None => {}
             Some(_) => {
                 return Err(Trouble::Wait(format!(
-                    "the link of these records does not copy the schema registry of their producers, so ID {id} may name another \
-                     schema here. If both are equal, as after `schema import`, name its subject with its context in chronik.table.subjects, as \
+                    "these records were copied or restored without the schema registry of their producers, so ID {id} may name another \
+                     schema here. If both are equal, as after `schema import`, add its subject with its context to chronik.table.subjects, as \
                      `:.:SUBJECT`. Otherwise switch the table off"
                 )));
             }
@@ -145,6 +145,10 @@ impl Schemas for Registry {
 
     fn versions(&mut self, id: i32) -> Result<Vec<i32>, Unavailable> {
         self.schemas.versions(id).map_err(|cause| self.fail(&cause))
+    }
+
+    fn live_versions(&mut self, id: i32) -> Result<Vec<i32>, Unavailable> {
+        self.schemas.live_versions(id).map_err(|cause| self.fail(&cause))
     }
 
     fn owner(&mut self, id: SchemaId) -> Result<SchemaOwner, Unavailable> {

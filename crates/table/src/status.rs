@@ -204,6 +204,8 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
     let mixed = "older rows may have the values of a renamed field under its old name, which a new field may have now: a Protobuf \
                  name has had two numbers, or the rebuild has not found a rename that the replaced table had, as in a deleted \
                  version. Tell such rows apart by `_schema_id`";
+    let split = "the values of a field may lie in two columns, so a query of one misses rows: the field has got another type, as \
+                 in `price_double` beside `price`, or another name that the table cannot follow. Read both with `coalesce`";
     let stale = format!(
         "keys are in several partitions, or the writer has restarted before it had caught up, so rows may be doubled or stale ({stale_rows}). {fix}"
     );
@@ -213,6 +215,7 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
         (guessed_rows, guessed.as_str()),
         (u64::from(open.has_old_rows), old),
         (u64::from(open.may_mix_fields), mixed),
+        (u64::from(open.may_split_fields), split),
         (stale_rows, stale.as_str()),
         (bad_rows, bad.as_str()),
     ];

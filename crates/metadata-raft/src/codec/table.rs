@@ -81,6 +81,8 @@ pub struct TableHead {
     has_old_rows: bool,
     #[prost(uint64, tag = "22")]
     mixed_columns: u64,
+    #[prost(uint64, tag = "23")]
+    split_columns: u64,
 }
 
 impl From<&TableRecord> for Table {
@@ -149,7 +151,7 @@ impl From<Head> for TableHead {
             has_guessed_order,
             flaws,
         } = totals;
-        let Flaws { bad_sequence, stale_sequence, guessed_rows, has_old_rows, mixed_columns } = flaws;
+        let Flaws { bad_sequence, stale_sequence, guessed_rows, has_old_rows, mixed_columns, split_columns } = flaws;
         let (topic_id, mode) = (topic_id.0.to_vec(), mode.name().to_owned());
         TableHead {
             directory,
@@ -172,6 +174,7 @@ impl From<Head> for TableHead {
             guessed_rows,
             has_old_rows,
             mixed_columns,
+            split_columns,
             committed_ms,
             complete_ms,
         }
@@ -193,8 +196,10 @@ impl TryFrom<TableHead> for Head {
             has_guessed_order,
             ..
         } = head;
-        let TableHead { bad_sequence, stale_sequence, guessed_rows, has_old_rows, mixed_columns, .. } = head;
-        let flaws = Flaws { bad_sequence, stale_sequence, guessed_rows, has_old_rows, mixed_columns };
+        let TableHead {
+            bad_sequence, stale_sequence, guessed_rows, has_old_rows, mixed_columns, split_columns, ..
+        } = head;
+        let flaws = Flaws { bad_sequence, stale_sequence, guessed_rows, has_old_rows, mixed_columns, split_columns };
         let totals = Totals {
             rows,
             bad_rows,
@@ -257,6 +262,7 @@ mod tests {
                     guessed_rows: 17,
                     has_old_rows: true,
                     mixed_columns: 18,
+                    split_columns: 19,
                 },
             },
             committed_ms: 10,

@@ -28,6 +28,8 @@ pub struct Flaws {
     pub has_old_rows: bool,
     /// The columns that may have the values of a field that has given up its name.
     pub mixed_columns: u64,
+    /// The columns whose field may have further values in another.
+    pub split_columns: u64,
 }
 
 /// The flaws that no operator has acknowledged.
@@ -40,18 +42,20 @@ pub struct OpenFlaws {
     pub guessed_rows: u64,
     pub has_old_rows: bool,
     pub may_mix_fields: bool,
+    pub may_split_fields: bool,
 }
 
 impl OpenFlaws {
     /// Returns the words that follow the name of the table in the status; `None` without a flaw.
     pub fn summary(self) -> Option<String> {
-        let OpenFlaws { bad_rows, stale_rows, guessed_rows, has_old_rows, may_mix_fields } = self;
+        let OpenFlaws { bad_rows, stale_rows, guessed_rows, has_old_rows, may_mix_fields, may_split_fields } = self;
         let parts = [
             (bad_rows > 0).then(|| format!("bad rows ({bad_rows})")),
             (stale_rows > 0).then(|| format!("doubled or stale rows (up to {stale_rows})")),
             (guessed_rows > 0).then(|| format!("rows whose order is a guess (up to {guessed_rows})")),
             has_old_rows.then(|| "rows that version 0.13 may have written wrongly".into()),
             may_mix_fields.then(|| "a column that may mix two fields".into()),
+            may_split_fields.then(|| "two columns for one field".into()),
         ];
         let parts = Vec::from_iter(parts.into_iter().flatten());
         (!parts.is_empty()).then(|| format!("has {}", parts.join(", and ")))
@@ -124,6 +128,7 @@ impl Progress {
             guessed_rows: self.guessed_rows.min(self.rows),
             has_old_rows: self.has_old_rows == Some(true),
             mixed_columns: 0,
+            split_columns: 0,
         }
     }
 }
@@ -167,6 +172,7 @@ impl Table {
             guessed_rows: self.guessed_rows(),
             has_old_rows: totals.flaws.has_old_rows && acknowledged == 0,
             may_mix_fields: totals.flaws.mixed_columns > 0 && acknowledged == 0,
+            may_split_fields: totals.flaws.split_columns > 0 && acknowledged == 0,
         }
     }
 

@@ -277,7 +277,9 @@ impl Image {
                 }
                 // A restored store repeats sequence numbers, and an idle table shows its old rows late.
                 let (now, before) = (head.totals.flaws, table.head.totals.flaws);
-                let is_news = (now.has_old_rows && !before.has_old_rows) || now.mixed_columns > before.mixed_columns;
+                let is_news = (now.has_old_rows && !before.has_old_rows)
+                    || now.mixed_columns > before.mixed_columns
+                    || now.split_columns > before.split_columns;
                 table.acknowledged_sequence = if is_news { 0 } else { table.acknowledged_sequence.min(head.sequence) };
                 // The acknowledged offsets of a deleted topic or a rolled back snapshot must not hide later ones.
                 let lineage = self.topic(name).and_then(|topic| crate::backup::Lineage::of(&topic.configs));

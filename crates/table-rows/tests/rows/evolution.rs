@@ -665,3 +665,65 @@ fn a_table_from_before_the_ranks_goes_by_the_ids() {
         assert!(table.writer.mapping().schema_ids().contains(&1));
     }
 }
+
+#[test]
+fn a_number_renames_only_between_versions_that_the_registry_has_compared() {
+    let schemas = ["", "string email = 2;", "string phone = 2;"]
+        .map(|field| format!("syntax = 'proto3'; message User {{ string id = 1; {field} }}"));
+    let records = [(2, json!({"id": "1", "email": "a"})), (3, json!({"id": "2", "phone": "5"}))];
+    for (uncompared, is_one_subject, order) in
+        [(2, true, [0, 1]), (2, true, [1, 0]), (3, false, [0, 1]), (3, false, [1, 0])]
+    {
+        let mut table = Table::of(Format::Protobuf, &schemas);
+        (table.registry.is_one_subject, table.registry.uncompared) = (is_one_subject, vec![uncompared]);
+        for index in order {
+            table.send(records[index].0, records[index].1.clone());
+            table.commit();
+        }
+        assert_eq!(table.values(), json!(order.map(|index| &records[index].1)), "{uncompared}, {order:?}");
+        assert_eq!(table.writer.mapping().split_columns(), 1, "{uncompared}, {order:?}");
+    }
+}
+
+#[test]
+fn a_field_with_two_columns_is_counted() {
+    let splits = |versions: &[String], values: &[Value], first_id: i32| {
+        let mut table = Table::of(Format::Avro, versions);
+        table.registry.is_one_subject = true;
+        for (id, value) in (first_id..).zip(values) {
+            table.send(id, value.clone());
+            table.commit();
+        }
+        table.writer.mapping().split_columns()
+    };
+    let [int, long, double, other] = ["a: 'int'", "a: 'long'", "a: 'double'", "b: 'double'"].map(avro);
+    let ones = [json!({"a": 1}), json!({"a": 1})];
+    assert_eq!(splits(&[int.clone(), double.clone()], &ones, 1), 1);
+    assert_eq!(splits(&[int.clone(), double], &ones[..1], 2), 0, "no record has the first type");
+    assert_eq!(splits(&[int.clone(), long], &ones, 1), 0);
+    assert_eq!(splits(&[int.clone(), other], &[json!({"a": 1}), json!({"b": 1})], 1), 0);
+    let moved =
+        [int, avro("a: 'int'").replace("'R'", "'n.R'"), avro("b: 'int','aliases':['a']").replace("'R'", "'n.R'")];
+    assert_eq!(splits(&moved, &[json!({"a": 1}), json!({"a": 2}), json!({"b": 3})], 1), 1);
+}
+
+#[test]
+fn a_json_property_that_a_version_has_dropped_keeps_filling_its_column() {
+    let object = |properties: &str| format!("{{'type':'object','properties':{{{properties}}}}}");
+    let version = |extra: &str| {
+        let inner = object(&format!("'n':{{'type':'integer'}}{extra}"));
+        object(&format!("'items':{{'type':'array','items':{inner}}}{extra}"))
+    };
+    let value = json!({"items": [{"n": 1, "coupon": "A"}], "coupon": "B"});
+    let mut table = Table::of(Format::Json, &[version(",'coupon':{'type':'string'}")]);
+    table.send_bytes(value.to_string());
+    table.register(Format::Json, &version(""));
+    for _ in 0..2 {
+        table.commit();
+        table.send_bytes(value.to_string());
+    }
+    assert_eq!(table.values(), json!([value, value, value]));
+    let mut rebuilt = Table::of(Format::Json, &[version(",'coupon':{'type':'string'}"), version("")]);
+    rebuilt.send_bytes(value.to_string());
+    assert_eq!(rebuilt.columns(), "items [(n long)]");
+}

@@ -31,6 +31,8 @@ struct Registry {
     is_one_subject: bool,
     /// The IDs of its versions, if these do not rise.
     order: Option<Vec<i32>>,
+    /// The IDs that are deleted, or of another subject.
+    uncompared: Vec<i32>,
 }
 
 impl Schemas for Registry {
@@ -41,6 +43,10 @@ impl Schemas for Registry {
     fn versions(&mut self, _: i32) -> Result<Vec<i32>, Unavailable> {
         let rising = || self.schemas.iter().filter(|_| self.is_one_subject).map(|schema| schema.id).collect();
         Ok(self.order.clone().unwrap_or_else(rising))
+    }
+
+    fn live_versions(&mut self, _: i32) -> Result<Vec<i32>, Unavailable> {
+        Ok(self.schemas.iter().map(|schema| schema.id).filter(|id| !self.uncompared.contains(id)).collect())
     }
 
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable> {
