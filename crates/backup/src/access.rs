@@ -71,18 +71,26 @@ pub(super) async fn user_names(cluster: &Cluster) -> Result<BTreeSet<String>, Er
     Ok(response.results.iter().map(|found| found.user.to_string()).collect())
 }
 
-/// An import of no user needs the same rights, and changes nothing.
-pub(super) async fn check_users(cluster: &Cluster) -> Result<(), Error> {
-    import_users(cluster, Vec::new()).await
+/// An import of no user needs the same rights, and changes nothing. Returns the `saved` users that the cluster knows only from its
+/// configuration, which gives them a password or all rights.
+pub(super) async fn check_users<'a>(cluster: &Cluster, saved: &'a [Credential]) -> Result<Vec<&'a str>, Error> {
+    let configured = import_users(cluster, Vec::new()).await?;
+    if !saved.iter().any(|credential| configured.contains(&credential.user)) {
+        return Ok(Vec::new());
+    }
+    Ok(missing_users(cluster, saved).await?.into_iter().filter(|user| configured.contains(*user)).collect())
 }
 
-async fn import_users(cluster: &Cluster, credentials: Vec<StoredCredential>) -> Result<(), Error> {
+/// Returns the names in the response.
+async fn import_users(cluster: &Cluster, credentials: Vec<StoredCredential>) -> Result<BTreeSet<String>, Error> {
     let unknown_tagged_fields = StoredUsers { credentials }.to_fields();
     let request = message!(AlterUserScramCredentialsRequest { unknown_tagged_fields });
     let response = cluster.ask(To::Any, &request, USERS, |_| 0).await?;
     // There is no result from a broker that ignores the field, or that denies the whole API.
     let result = response.results.first().ok_or(Error::CredentialsRefused)?;
-    check("restore the users", result.error_code, result.error_message.as_deref())
+    check("restore the users", result.error_code, result.error_message.as_deref())?;
+    let named = StoredUsers::from_fields(&response.unknown_tagged_fields).unwrap_or_default();
+    Ok(named.credentials.into_iter().map(|credential| credential.user).collect())
 }
 
 pub(super) async fn restore_acls(cluster: &Cluster, saved: &Contents, observer: &dyn Observer) -> Result<(), Error> {

@@ -184,6 +184,11 @@ impl Authorizer {
         Client { principal: principal.as_str(), groups, address }
     }
 
+    pub(crate) fn super_user_names(&self) -> Vec<String> {
+        let live = self.live.load();
+        live.acl.super_users.iter().filter_map(|name| name.strip_prefix("User:")).map(str::to_owned).collect()
+    }
+
     pub(crate) fn is_super_user(&self, principal: &Principal) -> bool {
         self.live.load().acl.super_users.contains(principal.as_str())
     }

@@ -6,7 +6,7 @@
 //! | API | request | response |
 //! |---|---|---|
 //! | DescribeUserScramCredentials | empty [`StoredUsers`] | [`StoredUsers`] |
-//! | AlterUserScramCredentials | [`StoredUsers`] | one result for all |
+//! | AlterUserScramCredentials | [`StoredUsers`] | one result for all; for an empty request, [`StoredUsers`] with only the names of the nodes' own users |
 
 use kafka_wire_core::TaggedFields;
 use prost::Message;

@@ -189,8 +189,9 @@ fn remedy(cause: Cause) -> &'static str {
         Cause::Disabled | Cause::LogOnly => {
             "set `acl.enabled` without `acl.log_only` on all nodes, and repeat the command"
         }
-        Cause::NoAcl | Cause::FurtherReaders => {
-            "have an administrator add ACLs for these names, and repeat the command"
+        Cause::NoAcl => "have an administrator add ACLs for these names, and repeat the command",
+        Cause::FurtherReaders => {
+            "have an administrator add ACLs for these names, or remove those of an earlier copy, and repeat the command"
         }
     }
 }

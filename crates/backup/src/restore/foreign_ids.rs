@@ -9,6 +9,7 @@ use chronik_client::Cluster;
 use chronik_client::records::{Batches, Record, RecordStream};
 use chronik_log::records::RESTORE_PREFIX;
 use chronik_state::table::TABLE_CONFIG;
+use chronik_tier::backup::Topic;
 use chronik_units::text::listed;
 
 use crate::configs;
@@ -66,6 +67,13 @@ impl ForeignIds {
         (suspect.table, suspect.is_of_other_registry) = (Some(table.to_owned()), true);
     }
 
+    /// Keeps off the tables that the plan has since taken from its `topics`.
+    pub(super) fn forget_tables(&mut self, topics: &[Topic]) {
+        for topic in topics.iter().filter(|topic| !topic.configs.contains_key(TABLE_CONFIG)) {
+            self.suspects.entry(topic.name.clone()).and_modify(|suspect| suspect.table = None);
+        }
+    }
+
     /// Names the tables whose fate the records decide. A dry run does not read these.
     pub(super) fn announce(&self, observer: &dyn Observer) {
         let held = Vec::from_iter(self.held_tables());
@@ -115,6 +123,12 @@ impl ForeignIds {
         configs::alter(cluster, configs::TOPIC, &Vec::from_iter(changes)).await?;
         let names = Vec::from_iter(found.iter().map(String::as_str));
         Ok(self.uncompared.as_ref().map_or_else(|| line(&found), |reason| uncompared_line(&names, reason)))
+    }
+
+    /// Returns the topics whose ids are known to be those of another registry. Call it after the last record.
+    pub(super) fn proven(&self) -> BTreeSet<String> {
+        let is_proven = |name: &&String| self.uncompared.is_none() || self.suspects[*name].is_of_other_registry;
+        self.found().iter().filter(is_proven).chain(&self.reported).cloned().collect()
     }
 
     fn found(&self) -> MutexGuard<'_, BTreeSet<String>> {

@@ -105,7 +105,7 @@ pub async fn run(
         retention::warn_of_mirrors(&contents.topics, observer);
     }
     subjects::warn_of_validation(&contents.topics, observer);
-    Box::pin(refusals::check(cluster, &contents, &live)).await?;
+    Box::pin(refusals::check(options, cluster, &contents, &live, observer)).await?;
     let copies =
         Box::pin(exposure::check(options, cluster, (&summary, &contents, maker), (&saved, &live), observer)).await?;
     let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
@@ -149,7 +149,7 @@ pub async fn run(
             let restored = configs::restore_settings(cluster, &limits, observer).await;
             restored.map_err(|error| Error::InPart(Part::Settings, Box::new(error)))?;
         }
-        subjects::name_originals(cluster, &contents.topics, observer).await;
+        subjects::name_originals(cluster, &contents.topics, &foreign_ids.proven(), observer).await;
         observer.before_opening(&summary.lacks).await;
         // Denials come last, because they may apply to the user of the restore.
         Box::pin(readers::deny_and_open(cluster, &copies, &contents.topics, observer)).await.map(|()| lacks)

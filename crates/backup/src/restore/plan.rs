@@ -297,6 +297,15 @@ async fn reduce(
         );
     }
     if !options.transfer.skip.contains(&Part::Schemas) {
+        let restores_registry = contents.topics.iter().any(|topic| topic.name == SCHEMAS_TOPIC);
+        if let Some(saved) = registry.as_ref().filter(|_| !restores_registry) {
+            let guarded =
+                schema_ids::guard_json_tables(cluster, has_live, repository, (saved, tail), &mut contents.topics);
+            if let Some(line) = Box::pin(guarded).await? {
+                compared.lacks.push(line);
+                compared.foreign_ids.forget_tables(&contents.topics);
+            }
+        }
         schema_ids::guard_former_mirrors(&mut compared, &contents, options.restores(Part::Links));
     }
     summary.lacks.extend(compared.lacks);

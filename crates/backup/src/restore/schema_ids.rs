@@ -146,6 +146,50 @@ pub(super) fn guard_former_mirrors(findings: &mut Findings, contents: &Contents,
     }
 }
 
+/// Switches off the tables whose JSON Schema this cluster lacks, and returns a line for them. JSON without an id would become text,
+/// and no bad row would show that.
+pub(super) async fn guard_json_tables(
+    cluster: &Cluster,
+    has_registry: bool,
+    repository: &Repository,
+    (saved, tail): (&Topic, &Tail),
+    topics: &mut [Topic],
+) -> Result<Option<String>, Error> {
+    if topics.iter().all(|topic| table(topic).is_none()) {
+        return Ok(None);
+    }
+    let saved = read_saved(repository, saved, tail).await?;
+    cluster.restart_deadline();
+    let (saved, mut names) = (saved.json_subjects(), Vec::new());
+    let has_subject = |topic: &Topic, name: &str, all: &BTreeSet<&str>| {
+        let listed = subjects(topic.configs.get(SUBJECTS_CONFIG).map_or("", String::as_str));
+        all.contains(&*format!("{name}-value"))
+            || listed.into_iter().any(|subject| all.contains(subject.trim_start_matches(":.:")))
+    };
+    let is_typed = |topic: &Topic| table(topic).is_some() && has_subject(topic, old_name(topic), &saved);
+    let live = match has_registry && topics.iter().any(is_typed) {
+        true => read_live(cluster).await,
+        false => Ok(Versions::default()),
+    };
+    cluster.restart_deadline();
+    // The other checks report a registry that cannot be read.
+    let Ok(live) = live else { return Ok(None) };
+    let live = live.json_subjects();
+    for topic in topics.iter_mut().filter(|topic| is_typed(topic)) {
+        if !has_subject(topic, old_name(topic), &live) && !has_subject(topic, &topic.name, &live) {
+            topic.configs.remove(TABLE_CONFIG);
+            names.push(topic.name.as_str());
+        }
+    }
+    Ok((!names.is_empty()).then(|| {
+        format!(
+            "the table of {}, because this cluster lacks the JSON Schema that gives its columns. Restore with --include schemas, \
+             or register the schema as TOPIC-value, and set {TABLE_CONFIG} again",
+            listed("topic", &names)
+        )
+    }))
+}
+
 fn suspects<'a>(topics: impl Iterator<Item = &'a Topic>) -> BTreeMap<String, Suspect> {
     topics.map(|topic| (topic.name.clone(), Suspect { table: table(topic).cloned(), ..Suspect::default() })).collect()
 }

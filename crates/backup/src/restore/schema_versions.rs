@@ -27,6 +27,8 @@ struct Schema {
     text: u64,
     /// Each subject with its version.
     references: Vec<(String, i64)>,
+    is_json: bool,
+    is_deleted: bool,
 }
 
 /// The ids of a registry with their meanings: all, and by the topic that their subjects name.
@@ -97,6 +99,12 @@ impl Versions {
         self.by_key.values().map(|schema| (schema.subject.as_str(), schema.id))
     }
 
+    /// Returns the subjects with a JSON Schema that is not deleted.
+    pub(super) fn json_subjects(&self) -> BTreeSet<&str> {
+        let live = self.by_key.values().filter(|schema| schema.is_json && !schema.is_deleted);
+        live.map(|schema| schema.subject.as_str()).collect()
+    }
+
     pub(super) fn id_set(&self) -> BTreeSet<i64> {
         self.ids().map(|(_, id)| id).collect()
     }
@@ -141,7 +149,8 @@ fn schema_of(value: &[u8]) -> Option<Schema> {
     json["schema"].as_str()?.hash(&mut hasher);
     let ((subject, version), references) = (place(&json)?, json["references"].as_array().into_iter().flatten());
     let references = references.filter_map(place).collect();
-    Some(Schema { subject, version, id: json["id"].as_i64()?, text: hasher.finish(), references })
+    let (is_json, is_deleted) = (json["schemaType"] == "JSON", json["deleted"] == true);
+    Some(Schema { subject, version, id: json["id"].as_i64()?, text: hasher.finish(), references, is_json, is_deleted })
 }
 
 #[cfg(test)]

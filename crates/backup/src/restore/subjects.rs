@@ -1,18 +1,27 @@
 //! The subjects of the registry go by a topic's name, so a topic that is restored under another has none.
 
+use std::collections::BTreeSet;
+
 use chronik_client::Cluster;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::metadata::schemas::VALIDATE_CONFIG;
-use chronik_state::table::{Mode, SUBJECTS_CONFIG, TABLE_CONFIG, subjects};
+use chronik_state::table::{FOREIGN_IDS_MARK, Mode, SUBJECTS_CONFIG, TABLE_CONFIG, has_foreign_ids_mark, subjects};
 use chronik_tier::backup::Topic;
 use chronik_units::text::harmless;
 
 use crate::configs;
 use crate::progress::Observer;
 
-/// Gives tables the schemas of the originals. Call it before the topics open, which starts their tables. A refusal does not fail the restore: the records are whole.
-pub(super) async fn name_originals(cluster: &Cluster, topics: &[Topic], observer: &dyn Observer) {
-    for (name, value) in topics.iter().filter_map(|topic| Some((&*topic.name, subjects_of(topic)?))) {
+/// Gives tables the schemas of the originals, and marks the topics whose IDs are `foreign`, for a table that is switched on later.
+/// Call it before the topics open, which starts their tables. A refusal does not fail the restore: the records are whole.
+pub(super) async fn name_originals(
+    cluster: &Cluster,
+    topics: &[Topic],
+    foreign: &BTreeSet<String>,
+    observer: &dyn Observer,
+) {
+    let wanted = |topic: &Topic| subjects_of(topic, foreign.contains(&topic.name));
+    for (name, value) in topics.iter().filter_map(|topic| Some((&*topic.name, wanted(topic)?))) {
         let change = (name, vec![(SUBJECTS_CONFIG, Some(&*value))]);
         if let Err(error) = configs::alter(cluster, configs::TOPIC, &[change]).await {
             observer.remark(&harmless(&format!(
@@ -41,9 +50,12 @@ fn original_name(topic: &Topic) -> Option<&str> {
     topic.configs.get(RESTORE_CONFIG)?.split(' ').next().filter(|name| *name != topic.name)
 }
 
-fn subjects_of(topic: &Topic) -> Option<String> {
-    Mode::of_config(topic.configs.get(TABLE_CONFIG)?)?;
-    let original = original_name(topic)?;
-    let (own, others) = (format!("{original}-value"), topic.configs.get(SUBJECTS_CONFIG).map_or("", String::as_str));
-    Some(Vec::from_iter([&*own].into_iter().chain(subjects(others))).join(","))
+/// Returns `None` if the saved value stays.
+fn subjects_of(topic: &Topic, is_foreign: bool) -> Option<String> {
+    let has_table = topic.configs.get(TABLE_CONFIG).and_then(|mode| Mode::of_config(mode)).is_some();
+    let own = original_name(topic).filter(|_| has_table).map(|original| format!("{original}-value"));
+    let mark = (is_foreign || has_foreign_ids_mark(&topic.configs)).then_some(FOREIGN_IDS_MARK);
+    let others = subjects(topic.configs.get(SUBJECTS_CONFIG).map_or("", String::as_str));
+    (own.is_some() || is_foreign)
+        .then(|| Vec::from_iter(own.as_deref().into_iter().chain(others).chain(mark)).join(","))
 }

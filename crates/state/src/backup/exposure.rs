@@ -7,7 +7,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::readers::{CopyAcls, Readers};
-use crate::access::acl::{Acl, Acls, PatternType, Permission, ResourceType, WILDCARD};
+use crate::access::acl::{Acl, Acls, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
 
 /// The way in which a node applies ACLs, from the weakest to the strictest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -182,7 +182,20 @@ impl<'a> Comparison<'a> {
     /// Returns whether an administrator has admitted this reader to this very topic.
     fn is_meant(&self, acl: &Acl, topic: &RestoredTopic<'_>) -> bool {
         let is_inherited = topic.namesake == Namesake::Other && self.copies.first.contains(acl);
-        acl.permission == Permission::Allow && names_one(acl) && !is_inherited
+        acl.permission == Permission::Allow && names_one(acl) && !is_inherited && !self.may_be_left(acl, topic)
+    }
+
+    /// Returns whether the restore of an earlier copy with this name may have added a reader, which the old name does not have today.
+    /// A restore allows only Read, and the tools for ACLs give a consumer Describe too.
+    fn may_be_left(&self, acl: &Acl, topic: &RestoredTopic<'_>) -> bool {
+        let has_more = |other: &Acl| {
+            (&other.principal, other.permission) == (&acl.principal, Permission::Allow)
+                && names_one(other)
+                && other.operation != Operation::Read
+        };
+        topic.name != topic.saved_name
+            && !self.restored.acls.of_resource(Resource::Topic(topic.name)).any(has_more)
+            && !Readers::of(&self.originals.acls, topic.saved_name).covers(Permission::Allow, acl)
     }
 }
 

@@ -105,7 +105,7 @@ impl<'a> Readers<'a> {
     }
 
     /// Returns whether an ACL gives this permission to all clients of `other`.
-    fn covers(&self, permission: Permission, other: &Acl) -> bool {
+    pub(super) fn covers(&self, permission: Permission, other: &Acl) -> bool {
         [other.principal.as_str(), ALL_PRINCIPALS].into_iter().any(|principal| {
             [other.host.as_str(), WILDCARD].into_iter().any(|host| self.keys.contains(&(permission, principal, host)))
         })

@@ -9,6 +9,7 @@ use crate::backup::RESTORE_CONFIG;
 use crate::metadata::Image;
 use crate::metadata::record::Record;
 use crate::metadata::schemas::SCHEMAS_TOPIC;
+use crate::table::has_foreign_ids_mark;
 
 impl Image {
     /// Returns the name under which the registry has the subjects of a mirror's source, if that is not the topic's own name.
@@ -25,14 +26,17 @@ impl Image {
         names.find(|name| self.subject_alias(name).is_some())
     }
 
-    /// Returns whether the IDs in the copied records of a mirror, also an opened one, may name other schemas in this cluster.
+    /// Returns whether the IDs in the copied records of a restored topic or a mirror, also an opened one, may name other schemas in this cluster.
     ///
     /// A node trusts two registries to agree only if one is or was a copy of the other. Once that is opened, its new IDs follow a gap.
     pub fn has_foreign_schema_ids(&self, topic: &str) -> bool {
         let registry = self.mirror_named(SCHEMAS_TOPIC).map(|registry| &registry.source.cluster_id);
-        self.mirror_named(topic).is_some_and(|mirror| {
-            mirror.has_foreign_ids || (registry != Some(&mirror.source.cluster_id) && !mirror.source_has_registry_copy)
-        })
+        let is_marked = self.topic(topic).is_some_and(|topic| has_foreign_ids_mark(&topic.configs));
+        is_marked
+            || self.mirror_named(topic).is_some_and(|mirror| {
+                mirror.has_foreign_ids
+                    || (registry != Some(&mirror.source.cluster_id) && !mirror.source_has_registry_copy)
+            })
     }
 
     /// Returns whether a source has another registry than the one that this cluster copies from it. A restored one counts as the same.

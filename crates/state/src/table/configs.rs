@@ -19,6 +19,9 @@ pub const UNWRAP_CONFIG: &str = "chronik.table.unwrap";
 pub const KEY_SCOPE_CONFIG: &str = "chronik.table.key.scope";
 /// The subjects whose schemas a table uses besides those of its topic.
 pub const SUBJECTS_CONFIG: &str = "chronik.table.subjects";
+/// An entry of [`SUBJECTS_CONFIG`] by which a restore notes that the IDs in the records name other schemas in this cluster.
+/// Links and backups copy it with the topic, and earlier versions take it for a subject without schemas.
+pub const FOREIGN_IDS_MARK: &str = "(foreign-ids)";
 /// A writer of level 11 would ignore them, and write other rows.
 pub(crate) const LEVEL_12_CONFIGS: [&str; 2] = [KEY_SCOPE_CONFIG, SUBJECTS_CONFIG];
 
@@ -108,7 +111,12 @@ impl TableSettings {
 
 /// Returns the subjects in a value of [`SUBJECTS_CONFIG`].
 pub fn subjects(value: &str) -> impl Iterator<Item = &str> {
-    value.split(',').map(str::trim).filter(|subject| !subject.is_empty())
+    value.split(',').map(str::trim).filter(|subject| !subject.is_empty() && *subject != FOREIGN_IDS_MARK)
+}
+
+/// Returns whether a topic has the [`FOREIGN_IDS_MARK`].
+pub fn has_foreign_ids_mark(configs: &ConfigMap) -> bool {
+    configs.get(SUBJECTS_CONFIG).is_some_and(|value| value.split(',').any(|entry| entry.trim() == FOREIGN_IDS_MARK))
 }
 
 /// Returns the topic whose ACLs a subject has.

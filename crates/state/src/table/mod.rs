@@ -38,8 +38,8 @@ mod upkeep;
 
 pub use commit::{Found, Progress, Stop, Sweep};
 pub use configs::{
-    INTERVAL_CONFIG, KEY_SCOPE_CONFIG, KeyScope, Mode, RETENTION_CONFIG, SUBJECTS_CONFIG, TABLE_CONFIG, TableSettings,
-    UNWRAP_CONFIG, subject_topic, subjects,
+    FOREIGN_IDS_MARK, INTERVAL_CONFIG, KEY_SCOPE_CONFIG, KeyScope, Mode, RETENTION_CONFIG, SUBJECTS_CONFIG,
+    TABLE_CONFIG, TableSettings, UNWRAP_CONFIG, has_foreign_ids_mark, subject_topic, subjects,
 };
 pub(crate) use configs::{LEVEL_12_CONFIGS, check_table_configs};
 pub use deletes::{DeadRows, are_keys_current, remaining_deletes, take_merged_deletes};

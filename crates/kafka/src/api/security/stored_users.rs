@@ -2,6 +2,8 @@
 //!
 //! A stored key allows guessing the password offline. So only a super user gets it, whatever the ACLs allow, and also without ACLs.
 
+use std::collections::BTreeSet;
+
 use chronik_runtime::ids::random_id;
 use chronik_state::access::users::{Credential, Key, MECHANISMS, UserChange};
 use chronik_wire::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
@@ -52,10 +54,21 @@ pub(super) fn export(request: &Request<'_, SecurityApis>) -> Result<Reply, BadRe
 }
 
 pub(super) async fn import(request: &Request<'_, SecurityApis>, users: StoredUsers) -> Result<Reply, BadRequest> {
+    let is_check = users.credentials.is_empty();
     let Failure { code, message } = create(request, users).await.err().unwrap_or(ErrorCode::None.into());
+    let named = configured_users(request).into_iter().filter(|_| is_check && code == ErrorCode::None);
+    let credentials = named.map(|user| StoredCredential { user, ..Default::default() }).collect();
     let result =
         message!(AlterUserScramCredentialsResult { error_code: code.code(), error_message: message.map(Into::into) });
-    request.reply(&message!(AlterUserScramCredentialsResponse { results: vec![result] }))
+    let unknown_tagged_fields = StoredUsers { credentials }.to_fields();
+    request.reply(&message!(AlterUserScramCredentialsResponse { results: vec![result], unknown_tagged_fields }))
+}
+
+/// Returns the users to whom the node's configuration gives a password or all rights.
+fn configured_users(request: &Request<'_, SecurityApis>) -> BTreeSet<String> {
+    let security = &request.apis.config.security;
+    let with_password = security.admin.iter().map(|(name, _)| name).chain(security.users.keys());
+    with_password.cloned().chain(request.apis.authorizer.super_user_names()).collect()
 }
 
 async fn create(request: &Request<'_, SecurityApis>, users: StoredUsers) -> Result<(), Failure> {
@@ -66,7 +79,20 @@ async fn create(request: &Request<'_, SecurityApis>, users: StoredUsers) -> Resu
         credential: Some(Credential { salt, iterations, stored_key: Key(stored_key), server_key: Key(server_key) }),
     };
     let (changes, key): (Vec<_>, _) = (users.credentials.into_iter().map(change).collect(), Key(random_id().to_vec()));
-    Ok(request.apis.metadata.submit(request.thread(), |controller| controller.restore_users(&changes, &key)).await??)
+    let before = request.apis.metadata.image();
+    request.apis.metadata.submit(request.thread(), |controller| controller.restore_users(&changes, &key)).await??;
+    let is_new =
+        |user: &str| MECHANISMS.into_iter().all(|mechanism| before.users().credential(user, mechanism).is_none());
+    for user in
+        configured_users(request).iter().filter(|user| is_new(user) && changes.iter().any(|it| it.name == **user))
+    {
+        tracing::warn!(
+            user,
+            "a restore has stored the saved password of a super user, or of a user with a password file. That password applies \
+             from now on: change it with `user add`, or remove it with `user delete`"
+        );
+    }
+    Ok(())
 }
 
 fn check_super_user(request: &Request<'_, SecurityApis>, action: &str) -> Result<(), Failure> {

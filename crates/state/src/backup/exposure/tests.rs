@@ -1,7 +1,6 @@
 //! The readers of a topic `pay` before and after its restore.
 
 use super::*;
-use crate::access::acl::Operation;
 use crate::access::acl::Permission::{Allow, Deny};
 use crate::backup::readers::topic_acl;
 
@@ -69,8 +68,14 @@ fn a_lost_denial_may_admit_a_member_of_a_group() {
 #[test]
 fn a_further_reader_of_a_copy_is_meant_only_by_its_whole_name() {
     let copy = RestoredTopic { name: "old.pay", namesake: Namesake::Original, ..PAY };
-    for (name, needs_consent) in [("old.+", true), ("old.pay", false)] {
-        let live = protection(AclMode::Closed, &[&read(Allow, "User:ann", name)]);
+    // Read alone may be left from the restore of an earlier copy.
+    for (name, second, needs_consent) in [
+        ("old.+", Operation::Describe, true),
+        ("old.pay", Operation::Describe, false),
+        ("old.pay", Operation::Read, true),
+    ] {
+        let reader = read(Allow, "User:ann", name);
+        let live = protection(AclMode::Closed, &[&reader, &Acl { operation: second, ..reader.clone() }]);
         assert_eq!(causes(&Protection::default(), &live, copy), [(Cause::FurtherReaders, needs_consent)]);
     }
 }
