@@ -79,7 +79,7 @@ pub trait LocalReplicas {
     /// Returns the next reports of replicas for whose verification a move waits.
     fn verified(&self) -> Vec<Verified>;
 
-    /// Returns the replicas that keep records which the object store has lost, each with the offset from which it keeps them.
+    /// Returns the replicas that know of a loss in the object store, each with the offset from which it keeps lost records.
     fn last_copies(&self) -> Vec<(LogId, Offset)>;
 
     /// Returns the leaders whose records do not arrive here, and the number of those whose records do.

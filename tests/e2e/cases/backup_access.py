@@ -402,3 +402,34 @@ def a_restore_lacks_only_the_hidden_topics_that_it_wants(cx):
     equal(backups("restore", "orders", "--prefix", "named.")["lacks"], [])
     [line] = backups("restore", "*s", "--prefix", "matched.", code=INCOMPLETE)["lacks"]
     assert "`payments`" in line, line
+
+
+@case(fresh=True, only_chronik=True)
+def the_readers_of_a_deleted_copy_are_no_consent_for_the_next(cx):
+    security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    for line in (
+        "topic create news",
+        "topic create pay",
+        "acl add --user ann --consumer --topic news --group g",
+        "acl add --user bob --consumer --topic pay --group g",
+        "backup create",
+        "backup restore news --rename news=scratch",
+        "topic delete scratch --yes",
+    ):
+        run_as(cx, security, ADMIN, line)
+    error = run_as(cx, security, ADMIN, "backup restore pay --rename pay=scratch", code=REFUSED).error
+    assert "User:ann" in error and "earlier copy" in error, error
+    run_as(cx, security, ADMIN, "backup restore news --rename news=scratch")
+
+
+@case(fresh=True, only_chronik=True)
+def a_restore_names_the_saved_password_that_replaces_the_administrators(cx):
+    security = start_secured(cx)
+    security.add_user(ADMIN), security.add_user("alice")
+    run_as(cx, security, ADMIN, "backup create")
+    destroy(cx, security.nodes)
+    cx.broker.start()
+    for line in "backup restore --dry-run", "backup restore":
+        error = run_as(cx, security, ADMIN, line).error
+        assert f"warning: the restore stores the saved password of user `{ADMIN}`, to whom" in error, error
+    wait_for_log(cx.broker, "a restore has stored the saved password of a super user")

@@ -12,21 +12,7 @@ from harness.journal import Journal, produce_lines, restored_values, set_variabl
 from harness.node_log import wait_for_log
 from harness.records import produce_all
 from harness.registry import Skipped, breadth, case
-from harness.store import BUCKET, PREFIX, S3, Directory, Proxy
-
-
-def refusing(refusal):
-    """Returns a proxy that answers 403 with the code that `refusal(request, key)` returns."""
-
-    class Refusing(Proxy):
-        def forward(self):
-            code = refusal(self, self.path.split("?")[0].removeprefix(f"/{BUCKET}/{PREFIX}/"))
-            if not code:
-                return super().forward()
-            self.rfile.read(int(self.headers.get("Content-Length", 0)))
-            return self.respond(403, f"<Error><Code>{code}</Code></Error>".encode())
-
-    return Refusing
+from harness.store import S3, Directory, Proxy, refusing
 
 
 def wait_until_healed(cx, journal, key):

@@ -247,6 +247,24 @@ def a_protobuf_name_that_may_have_passed_to_a_new_field_is_a_problem(cx):
 
 
 @case(**OWN)
+def a_field_with_two_columns_is_a_problem_until_it_is_acknowledged(cx):
+    topic, registry = cx.topic(1, {"chronik.table": "append", "chronik.table.interval.ms": "50"}), Registry(cx.broker)
+    subject = f"{topic}-value"
+    for rows, name in enumerate(["email", "phone"], 1):
+        commands.run(cx, "cluster", "status")
+        schema_id = registry.register(subject, f'syntax = "proto3"; message User {{ string {name} = 1; }}', schemaType="PROTOBUF")
+        send(cx, topic, [(None, framed(schema_id, b"\0\x0a\1" + name[:1].encode()))])
+        found = until(cx.broker, topic, rows=rows, state="running")
+        registry("DELETE", f"/subjects/{subject}")
+    rows = sorted(Readers.of(cx.broker).duckdb(topic), key=lambda row: row["_offset"])
+    equal([[row.get("email"), row["phone"]] for row in rows], [["e", None], [None, "p"]])
+    assert "may lie in two columns" in found["reason"], found
+    equal(wait_for_problem(cx, "INCOMPLETE_TABLES")["examples"], [f"{topic} has two columns for one field"])
+    resume(cx.broker, topic)
+    commands.run(cx, "cluster", "status")
+
+
+@case(**OWN)
 def an_append_table_stops_when_a_restore_undoes_a_compaction(cx):
     topic, backups = cx.topic(), Backups(cx, Directory(cx))
     send(cx, topic, [(b"key", b"%d" % number) for number in range(10)])

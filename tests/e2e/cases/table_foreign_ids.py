@@ -1,7 +1,7 @@
 """The table of a mirror takes no schema from a registry that its source does not use."""
 
 from harness import commands, tables
-from harness.backups import Backups
+from harness.backups import Backups, destroy
 from harness.context import equal
 from harness.links import linked, wait_until_equal
 from harness.records import produce_all
@@ -31,7 +31,7 @@ def waits_for_the_operator(east, west):
         if is_opened:
             west.link("failover", topic, "--yes")
         tables.configure(west.broker, topic, {"chronik.table": "append", "chronik.table.interval.ms": "50"})
-        assert "does not copy the schema registry" in tables.until(west.broker, topic, state="waiting", rows=0)["reason"]
+        assert "without the schema registry of their producers" in tables.until(west.broker, topic, state="waiting", rows=0)["reason"]
         tables.configure(west.broker, topic, {"chronik.table.subjects": ":.:orders-value"})
         tables.until(west.broker, topic, state="running", rows=1, bad_rows=0)
         equal([row["count"] for row in Readers.of(west.broker).pyiceberg(topic)], [1])
@@ -102,3 +102,37 @@ def the_table_waits_after_the_source_has_replaced_its_registry(cx):
     west.wait_for_state("later", "COPYING")
     produce_all(east.producer(), "orders", [(None, framed(first, b'{"price":1}'))])
     assert "may name another schema" in tables.until(west.broker, "orders", state="waiting", rows=1)["reason"]
+
+
+def saved_and_lost(cx, value, configs):
+    """Returns the backups of a cluster that had the topic `orders` with a JSON Schema, and is now empty."""
+    schema_id = Registry(cx.broker).register("orders-value", COUNTS, schemaType="JSON")
+    produce_all(cx.producer(), cx.topic(1, configs, name="orders"), [(None, value(schema_id))])
+    backups = Backups(cx, Directory(cx))
+    backups("create")
+    destroy(cx, [cx.broker])
+    cx.broker.start()
+    return backups
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_table_that_is_switched_on_after_a_restore_waits_at_a_foreign_id(cx):
+    backups = saved_and_lost(cx, lambda schema_id: framed(schema_id, b'{"count":1}'), {})
+    Registry(cx.broker).register("people-value", COUNTS.replace("count", "age"), schemaType="JSON")
+    backups("restore", "orders", code=commands.INCOMPLETE)
+    tables.configure(cx.broker, "orders", {"chronik.table": "append", "chronik.table.interval.ms": "50"})
+    assert "may name another schema" in tables.until(cx.broker, "orders", state="waiting", rows=0)["reason"]
+    tables.configure(cx.broker, "orders", {"chronik.table.subjects": "(foreign-ids),:.:people-value"})
+    tables.until(cx.broker, "orders", state="running", rows=1)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_restore_leaves_off_the_table_whose_json_schema_is_missing(cx):
+    backups = saved_and_lost(cx, lambda _: b'{"count":1}', {"chronik.table": "append", "chronik.table.interval.ms": "50"})
+    [line] = backups("restore", "orders", code=commands.INCOMPLETE)["lacks"]
+    assert "the table of topic `orders`" in line and "lacks the JSON Schema" in line, line
+    assert "chronik.table" not in commands.document(cx, "topic", "describe", "orders")[0]["configs"]
+    Registry(cx.broker).register("orders-value", COUNTS, schemaType="JSON")
+    backups("restore", "orders", "--prefix", "copy.")
+    tables.until(cx.broker, "copy.orders", state="running", rows=1)
+    equal([row["count"] for row in Readers.of(cx.broker).pyiceberg("copy.orders")], [1])

@@ -6,7 +6,7 @@ from harness import commands, released, transactions
 from harness.context import equal, eventually
 from harness.members import ElasticCluster
 from harness.registry import breadth, case
-from harness.store import S3, Directory
+from harness.store import S3, Directory, refusing
 from harness.tiering import (
     EARLIEST_LOCAL,
     LATEST_TIERED,
@@ -215,7 +215,8 @@ def a_lost_part_returns_with_the_same_bytes(cx):
     store = Directory(cx)
     single_node(cx, store)
     topic = uploaded(cx, store, 3)
-    objects = {key: store.read(key) for key in topic.keys()}
+    keys = topic.keys()
+    objects = {key: store.read(key) for key in keys}
     store.delete(object_with(store, 50))
     overwrite(store, object_with(store, 150))
     expire(topic)
@@ -263,6 +264,75 @@ def a_follower_with_a_last_copy_waits_at_a_gap_in_the_store(cx):
     for part, data in lost.items():
         topic.store.write(part, data)
     topic.until_readable(150)
+    topic.check()
+
+
+@case(SETTINGS, fresh=True, only_chronik=True, timeout_s=400)
+def the_leader_finds_each_lost_part_that_nobody_reads(cx):
+    store = Directory(cx)
+    node, topic = single_node(cx, store), uploaded(cx, store, 3)
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
+    intact = {part: store.read(part) for part in (object_with(store, 50), object_with(store, 250))}
+    for part in intact:
+        store.delete(part)
+    for part, data in intact.items():
+        eventually(lambda part=part: part in problem(node, "TIER_FAILING"), "the status names the object", timeout_s=90)
+        store.write(part, data)
+    eventually(lambda: not problem(node, "TIER_FAILING"), "nothing fails", timeout_s=60)
+
+
+@node_case
+def a_node_keeps_the_records_of_archived_parts(cx):
+    archived = set()
+    store = S3(cx, proxy=refusing(lambda request, key: request.command == "GET" and key in archived and "InvalidObjectState"))
+    node, topic = single_node(cx, store), uploaded(cx, store, 3)
+    archived.add(object_with(store, 150))
+    topic.alter(KEEPS_NOTHING)
+    eventually(lambda: "InvalidObjectState" in problem(node, "TIER_FAILING"), "the status names the cause", timeout_s=60)
+    assert topic.offset(EARLIEST_LOCAL) <= 150
+    topic.check()
+    archived.clear()
+    expire(topic)
+
+
+def follower_left_behind(cx):
+    """Node 3 is down, and has records that its leader has deleted."""
+    cluster, topic = replicated(cx, Directory(cx), 3, [1, 2, 3])
+    cluster[3].stop()
+    topic.write(3 * SEGMENT)
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
+    return cluster, topic
+
+
+@cluster_case
+def no_command_gives_up_a_stopped_replica_while_the_store_lacks_records(cx):
+    cluster, topic = follower_left_behind(cx)
+    topic.store.delete(*parts_with(topic, 150))
+    equal(topic.fetch(150)[0], STORAGE_ERROR)
+    eventually(lambda: "start any that is stopped" in problem(cluster[1], "TIER_FAILING"), "the leader knows of the loss", timeout_s=60)
+    # The metadata leader answers once the heartbeats of all nodes show the topic.
+    commands.run(cx, "topic", "create", "later", "--replication-factor", 2)
+    refused = commands.run(cx, "cluster", "move", "-t", topic.name, "-p", 0, "--to", "1,2", "--yes", code=None)
+    assert refused.code != 0 and "node 3 may have their last copy" in refused.error, refused
+    removal = ("cluster", "remove-node", 3, "--force", "--fewer-copies", "--yes")
+    commands.until_it_says(cx, "--accept-data-loss", *removal, code=commands.REFUSED)
+    cluster[3].start()
+    topic.until_readable(150)
+
+
+@cluster_case
+def a_returning_follower_keeps_its_log_if_the_store_has_lost_its_owner_too(cx):
+    cluster, topic = follower_left_behind(cx)
+    [owner] = [key for key in topic.store.keys("tiered/") if key.endswith("/owner")]
+    contents = topic.store.read(owner)
+    for key in owner, *parts_with(topic, 150):
+        topic.store.delete(key)
+    cluster[3].start()
+    eventually(lambda: not problem(cluster[1], "UNDER_REPLICATED"), "the follower catches up", timeout_s=90)
+    topic.store.write(owner, contents)
+    eventually(lambda: parts_with(topic, 150), "the follower uploads", timeout_s=260)
     topic.check()
 
 

@@ -161,6 +161,20 @@ class S3(Store):
         self.client.delete_object(Bucket=BUCKET, Key=f"{PREFIX}/{key}")
 
 
+def refusing(refusal):
+    """Returns a proxy that answers 403 with the code that `refusal(request, key)` returns."""
+
+    class Refusing(Proxy):
+        def forward(self):
+            code = refusal(self, self.path.split("?")[0].removeprefix(f"/{BUCKET}/{PREFIX}/"))
+            if not code:
+                return super().forward()
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            return self.respond(403, f"<Error><Code>{code}</Code></Error>".encode())
+
+    return Refusing
+
+
 def isolate_from_aws():
     """Keeps this case and its children away from the developer's cloud accounts and the machine's metadata service."""
     for name in [name for name in os.environ if name.startswith(("AWS_", "GOOGLE_", "AZURE_"))]:

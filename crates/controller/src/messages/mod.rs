@@ -363,7 +363,7 @@ pub(crate) struct HeartbeatRequest {
     /// Absent from a version that verifies no replicas, and from the thread that watches the disk.
     #[prost(message, optional, tag = "65")]
     pub(crate) verified: Option<VerifiedReplicas>,
-    /// The replicas that keep records which the object store has lost.
+    /// The replicas that know of a loss in the object store.
     #[prost(message, repeated, tag = "66")]
     pub(crate) last_copies: Vec<StoredReplica>,
     /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.

@@ -257,7 +257,7 @@ impl Metadata {
         }
     }
 
-    /// Returns the replicas that keep records which the object store has lost. Only the metadata leader knows them.
+    /// Returns the replicas that may keep records which the object store has lost. Only the metadata leader knows them.
     pub fn last_copies(&self) -> LastCopies {
         let reported = |cluster: &Arc<Cluster>| cluster.sessions.lock().survey.conditions.last_copies(&cluster.known());
         self.cluster.as_ref().map(reported).unwrap_or_default()

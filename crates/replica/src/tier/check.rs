@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::ids::{LogId, Offset};
+use chronik_state::metadata::fitness::KEEPS_NOTHING;
 use chronik_state::tier::{PendingChecks, RECHECK_MS, SegmentCheck, SegmentId, TieredSegment};
 use chronik_tier::segment::{Loss, PartsUpload, Replacement, Retry, SegmentUpload, TierError, check, read_producers};
 use futures_util::FutureExt;
@@ -107,8 +108,12 @@ async fn attempt(worker: &Worker, log: LogId, failures: u32) -> Ended {
 }
 
 fn update_board(worker: &Worker, log: LogId) {
-    worker.tier.board.set_last_copy(log, worker.checks.last_copy_from(log));
-    if !worker.checks.pending.borrow().get(&log).is_some_and(PendingChecks::has_loss) {
+    let has_loss = worker.checks.pending.borrow().get(&log).is_some_and(PendingChecks::has_loss);
+    let known = has_loss.then(|| worker.checks.last_copy_from(log).unwrap_or(KEEPS_NOTHING));
+    if worker.tier.board.set_last_copy(log, known).is_some() && !has_loss {
+        worker.ended_losses.borrow_mut().insert(log);
+    }
+    if !has_loss {
         worker.tier.board.note(log, TierWork::Check, None);
     }
 }
@@ -126,6 +131,18 @@ pub(super) async fn has_last_copy(worker: &Worker, partition: &Arc<Partition>, t
         match check.run_and_note(worker).await {
             Ok(false) => {}
             Ok(true) => return true,
+            // Only a check that has missed an object asks for the owner. The bucket may have been emptied.
+            Err(error @ (TierError::OwnerMissing { .. } | TierError::NotOwner(_) | TierError::TakeoverHeld)) => {
+                check.note(
+                    worker,
+                    &Finding::Lost(Loss {
+                        offset: wanted.offset,
+                        offsets: wanted.offset..wanted.segment.end_offset,
+                        cause: error,
+                    }),
+                );
+                return true;
+            }
             Err(_) if known.is_some() => return true,
             Err(cause) => {
                 warn!(partition = %partition.id, offset = wanted.offset, "the replica drops old records that it has not found in the store: {cause}");
@@ -165,22 +182,12 @@ impl Check {
 
     /// Returns whether the replica keeps records that the store has lost.
     async fn run_and_note(&self, worker: &Worker) -> Result<bool, TierError> {
-        let (log, tiered, result) = (self.partition.id, &self.tiered.log, self.run(worker).await);
+        let (log, result) = (self.partition.id, self.run(worker).await);
         // Retention may delete the segment at any time.
         let finding = if self.is_live() { result? } else { Finding::Intact };
-        self.partition.with_local(|local| {
-            worker.checks.change(log, |pending| match &finding {
-                Finding::Intact => pending.on_found(&self.wanted),
-                Finding::Mended => pending.on_mended(&self.wanted, tiered, local),
-                Finding::Lost(lost) => {
-                    pending.on_loss(&self.wanted, lost.offset, &lost.offsets, tiered, local, steady_ms())
-                }
-            });
-        });
-        update_board(worker, log);
+        self.note(worker, &finding);
         let SegmentCheck { segment, missed_offset, .. } = self.wanted;
         if let Finding::Lost(lost) = finding {
-            worker.tier.board.note(log, TierWork::Check, Some(&lost.cause));
             set_note(worker, log, lost.offset, true).await;
             return Ok(self.last_copy_from(&lost).is_some());
         }
@@ -190,6 +197,23 @@ impl Check {
             set_note(worker, log, offset, false).await;
         }
         Ok(false)
+    }
+
+    fn note(&self, worker: &Worker, finding: &Finding) {
+        let (log, tiered) = (self.partition.id, &self.tiered.log);
+        self.partition.with_local(|local| {
+            worker.checks.change(log, |pending| match finding {
+                Finding::Intact => pending.on_found(&self.wanted),
+                Finding::Mended => pending.on_mended(&self.wanted, tiered, local),
+                Finding::Lost(lost) => {
+                    pending.on_loss(&self.wanted, lost.offset, &lost.offsets, tiered, local, steady_ms())
+                }
+            });
+        });
+        update_board(worker, log);
+        if let Finding::Lost(lost) = finding {
+            worker.tier.board.note(log, TierWork::Check, Some(&lost.cause));
+        }
     }
 
     fn last_copy_from(&self, lost: &Loss) -> Option<Offset> {

@@ -21,7 +21,7 @@ use super::thread::Worker;
 use super::{TierManager, copies};
 
 /// After this many retention checks all directories are listed again, for objects that arrived or were listed late.
-const CHECKS_PER_SWEEP: u32 = 12;
+pub(super) const CHECKS_PER_SWEEP: u32 = 12;
 
 struct Collector<'a> {
     worker: &'a Worker,

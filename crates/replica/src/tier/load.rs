@@ -65,7 +65,7 @@ async fn load(worker: Rc<Worker>, log: LogId, directory: Arc<str>, item: Item) {
             // A replica may have uploaded the segment again.
             worker.tier.cache.forget_index(log, item.segment.id);
         }
-        if loaded.as_ref().is_err_and(TierError::is_loss) {
+        if loaded.as_ref().is_err_and(|error| error.is_loss() || error.is_archived()) {
             worker.checks.suspect(log, &item.segment, offset);
         }
     }

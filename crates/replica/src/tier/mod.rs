@@ -11,6 +11,7 @@ mod load;
 mod lookup;
 mod losses;
 mod retain;
+mod scrub;
 pub mod snapshot;
 pub(crate) mod status;
 mod thread;

@@ -48,7 +48,7 @@ pub(super) struct Board {
     /// The ranges that wait for their upload, each with the time at which it became due.
     due: Mutex<BTreeMap<LogId, VecDeque<(Span, i64)>>>,
     failures: Mutex<BTreeMap<(LogId, TierWork), Failure>>,
-    /// The offsets from which replicas keep records that the store has lost.
+    /// See [`TierManager::last_copies`].
     last_copies: Mutex<BTreeMap<LogId, Offset>>,
     /// The reason why the node deletes nothing, if an operator has to act.
     hold: Mutex<Option<String>>,
@@ -118,11 +118,12 @@ impl Board {
         self.failures.lock().retain(|key, failure| *key != (log, TierWork::Read) || failure.end_offset != end_offset);
     }
 
-    /// Notes the offset from which a replica keeps records that the store has lost, or that it keeps none.
-    pub(super) fn set_last_copy(&self, log: LogId, from: Option<Offset>) {
-        let mut last_copies = self.last_copies.lock();
-        last_copies.remove(&log);
-        last_copies.extend(from.map(|from| (log, from)));
+    /// Replaces the entry of a replica in [`TierManager::last_copies`], and returns the earlier one.
+    pub(super) fn set_last_copy(&self, log: LogId, from: Option<Offset>) -> Option<Offset> {
+        match from {
+            Some(from) => self.last_copies.lock().insert(log, from),
+            None => self.last_copies.lock().remove(&log),
+        }
     }
 
     /// Forgets the failed sweeps of the directories that the node no longer sweeps.
@@ -194,7 +195,7 @@ impl TierManager {
         })
     }
 
-    /// Returns the replicas that keep records which the store has lost, each with the offset from which it keeps them.
+    /// Returns the replicas that know of a loss in the store, as in [`LastCopies`](chronik_state::metadata::fitness::LastCopies).
     pub fn last_copies(&self) -> Vec<(LogId, Offset)> {
         self.tier.iter().flat_map(|tier| tier.board.last_copies.lock().clone()).collect()
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use chronik_log::disk::{IoClass, as_class};
 use chronik_runtime::task::boxed;
+use chronik_state::ids::LogId;
 use chronik_tier::segment::{TierError, UploadBudget};
 use chronik_tier::{Store, StoreConfig};
 use tokio::runtime::Handle;
@@ -17,7 +18,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::{Tier, TierManager, catch_up, check, collect, copies, load, losses, retain, upload};
+use super::{Tier, TierManager, catch_up, check, collect, copies, load, losses, retain, scrub, upload};
 use crate::partition::appender::{self, Appender};
 
 /// Uploads get about a tenth of a core that they share with a busy reactor.
@@ -37,6 +38,8 @@ pub(super) struct Worker {
     pub(super) checks: check::Checks,
     /// The keys of the notes of lost records that no longer hold, and that the store has not deleted.
     pub(super) mended_notes: RefCell<BTreeSet<String>>,
+    /// The partitions in which a loss has ended since the last scrub.
+    pub(super) ended_losses: RefCell<BTreeSet<LogId>>,
     pub(super) copies: copies::Copies,
 }
 
@@ -138,6 +141,7 @@ async fn run(
         upload_wanted: Notify::new(),
         checks: Default::default(),
         mended_notes: Default::default(),
+        ended_losses: Default::default(),
         copies: Default::default(),
     });
     let mut tasks = JoinSet::new();
@@ -146,6 +150,7 @@ async fn run(
     tasks.spawn_local(boxed(upload::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(check::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(losses::run(Rc::clone(&worker))));
+    tasks.spawn_local(boxed(scrub::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(collect::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(copies::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(catch_up::run(Rc::clone(&worker))));

@@ -17,6 +17,11 @@ pub type DamagedReplicas = BTreeSet<(LogId, BrokerId)>;
 /// The replicas that keep records which the object store has lost, each with the offset from which it keeps them.
 pub type LastCopies = BTreeMap<(LogId, BrokerId), Offset>;
 
+/// The offset in the report of a replica that knows of a loss, and has none of its records.
+pub const KEEPS_NOTHING: Offset = Offset::MAX;
+/// The offset of a stopped replica, which may have any of them.
+pub const MAY_KEEP_ANY: Offset = -1;
+
 /// How well a replica can lead its partition, in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fitness {
@@ -92,15 +97,24 @@ impl Conditions {
         &self.damaged
     }
 
-    /// Notes all replicas of a node that keep records which the object store has lost.
+    /// Notes all replicas of a node that know of a loss in the object store.
     pub fn note_last_copies(&mut self, id: BrokerId, logs: impl Iterator<Item = (LogId, Offset)>) {
         self.last_copies.retain(|(_, node), _| *node != id);
         self.last_copies.extend(logs.map(|(log, offset)| ((log, id), offset)));
     }
 
-    /// Returns those of the nodes that run. A node that is gone must not hold its partitions.
+    /// Returns the last copies that running nodes report, and the stopped replicas of each partition with a known loss.
     pub fn last_copies(&self, image: &Image) -> LastCopies {
-        self.last_copies.iter().filter(|((_, id), _)| image.is_active(*id)).map(|(key, from)| (*key, *from)).collect()
+        let mut copies = LastCopies::new();
+        let runs = |id: BrokerId| image.broker(id).is_some_and(|node| !node.fenced);
+        let has_directory = |id: BrokerId| image.broker(id).is_some_and(|node| node.raft_id().is_some());
+        for (&(log, id), &from) in self.last_copies.iter().filter(|((_, id), _)| runs(*id)) {
+            let Some(partition) = image.partition(log.topic, log.partition) else { continue };
+            let stopped = partition.original().filter(|id| !runs(*id) && has_directory(*id));
+            copies.extend(stopped.map(|id| ((log, id), MAY_KEEP_ANY)));
+            copies.extend((from != KEEPS_NOTHING).then_some(((log, id), from)));
+        }
+        copies
     }
 
     /// Brings the cuts up to date. A cut has lasted after `patience_ms`, within which the reports of all nodes arrive.

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use crate::ids::{BrokerId, LogId, PartitionIndex};
 use crate::metadata::elect::{Edit, Policy};
-use crate::metadata::fitness::{DamagedReplicas, LastCopies};
+use crate::metadata::fitness::{DamagedReplicas, LastCopies, MAY_KEEP_ANY};
 use crate::metadata::image::Partition;
 use crate::metadata::record::{MoveOriginRecord, Record};
 use crate::metadata::{Controller, Decision, MetadataError};
@@ -74,7 +74,7 @@ impl Controller {
         if let Some(id) = partition.dropped_last_copy(log, &kept, last_copies).filter(|_| !kept.is_empty()) {
             return Err(MetadataError::InvalidReplicaAssignment(format!(
                 "The object store has lost records of {name}:{index}, and node {id} may have their last copy. \
-                 Fix: keep that node until it has uploaded them; `cluster status` names the cause and the other ways"
+                 Fix: let that node run until it has uploaded them; `cluster status` names the cause and the other ways"
             )));
         }
         if !kept.is_empty() && partition.keeps_only_damaged(log, &kept, damaged) {
@@ -125,9 +125,10 @@ impl Partition {
     pub(super) fn dropped_last_copy(&self, log: LogId, target: &[BrokerId], copies: &LastCopies) -> Option<BrokerId> {
         let has_new_node = target.iter().any(|id| !self.replicas.contains(id) || self.adding().contains(id));
         let from = |id: &BrokerId| copies.get(&(log, *id)).copied();
-        let kept_from = target.iter().chain(has_new_node.then_some(&self.leader)).filter_map(from).min();
+        let kept = target.iter().chain(has_new_node.then_some(&self.leader)).filter_map(from);
+        let kept_from = kept.filter(|from| *from != MAY_KEEP_ANY).min();
         let is_dropped = |id: &&BrokerId| from(id).is_some_and(|own| kept_from.is_none_or(|kept| own < kept));
-        self.replicas.iter().find(is_dropped).copied()
+        self.replicas.iter().filter(|id| !target.contains(id)).find(is_dropped).copied()
     }
 }
 

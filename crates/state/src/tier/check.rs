@@ -88,17 +88,25 @@ impl TieredLog {
     /// Returns the checks of a follower that is about to drop its log: those of all segments of which it has records.
     pub fn checks_before_restart(&self, local: LocalLog<'_>) -> Vec<SegmentCheck> {
         let check = |segment: &TieredSegment| {
-            Some(SegmentCheck {
-                segment: *segment,
-                offset: self.last_copy_from(segment, &(segment.id.base_offset..segment.end_offset), local)?,
-                start_offset: self.start_offset(),
-                missed_offset: None,
-                is_local: segment.end_offset <= local.end_offset,
-                is_expired: false,
-            })
+            let offset = self.last_copy_from(segment, &(segment.id.base_offset..segment.end_offset), local)?;
+            Some(SegmentCheck { offset, is_local: segment.end_offset <= local.end_offset, ..self.whole_check(segment) })
         };
         let segments = self.segments_from(local.start_offset);
         segments.take_while(|segment| segment.id.base_offset < local.end_offset).filter_map(check).collect()
+    }
+
+    /// Returns the check of all records of a segment that are not deleted, for a node that uploads none of them.
+    pub fn whole_check(&self, segment: &TieredSegment) -> SegmentCheck {
+        let start_offset = self.start_offset();
+        let offset = segment.id.base_offset.max(start_offset);
+        SegmentCheck {
+            segment: *segment,
+            offset,
+            start_offset,
+            missed_offset: None,
+            is_local: false,
+            is_expired: false,
+        }
     }
 
     /// Returns the first offset of `segment` on the disk of a replica, if that has one of the `lost` records.

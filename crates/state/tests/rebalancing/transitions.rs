@@ -1,6 +1,6 @@
 //! Changes that are called off, and directories that are given up.
 
-use chronik_state::metadata::fitness::{DamagedReplicas, LastCopies};
+use chronik_state::metadata::fitness::{Conditions, DamagedReplicas, KEEPS_NOTHING, LastCopies};
 use chronik_state::metadata::members::{Command, LogEnds, RefusalKind};
 use chronik_state::metadata::offline::{ReplicaChange, ReplicaEvent};
 use chronik_state::metadata::record::{NO_LEADER, Record};
@@ -114,7 +114,8 @@ fn no_copy_is_dropped_or_given_up_for_damaged_ones() {
     for (nodes, is_refused) in [(&[1, 2][..], true), (&[1], false)] {
         let damaged = DamagedReplicas::from_iter(nodes.iter().map(|id| (log, *id)));
         let controller = Controller::new(Default::default(), cluster.image().clone());
-        let replaced = controller.change_members_by_logs(&replace, None, &[], &LogEnds::new(), &damaged);
+        let replaced =
+            controller.change_members_by_logs(&replace, None, &[], &LogEnds::new(), &damaged, &LastCopies::new());
         let wanted =
             Reassignment { topic: topic.clone(), partition: 0, replicas: Some(vec![1, 2]), may_change_count: true };
         let moved = controller.reassign_by_damage(&[wanted], &damaged, &LastCopies::new());
@@ -154,6 +155,29 @@ fn no_move_deletes_the_last_copy_of_tiered_records() {
         }
         assert_eq!(cluster.image().partitions().next().unwrap().1.replicas.contains(&spare), is_moving);
     }
+}
+
+#[test]
+fn a_stopped_replica_may_have_what_the_store_has_lost() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.create(1, 3, |_| 1);
+    cluster.kill(3);
+    let log = cluster.image().partitions().next().unwrap().0;
+    let topic = cluster.image().topic_by_id(log.topic).unwrap().name.clone();
+    let controller = Controller::new(Default::default(), cluster.image().clone());
+    let is_refused = |reporter, target: &[i32]| {
+        let mut conditions = Conditions::default();
+        conditions.note_last_copies(reporter, [(log, KEEPS_NOTHING)].into_iter());
+        let (copies, damaged) = (conditions.last_copies(controller.image()), DamagedReplicas::new());
+        let wanted =
+            Reassignment { topic: topic.clone(), partition: 0, replicas: Some(target.into()), may_change_count: true };
+        let replace = Command::ReplaceNode { id: 3, accept_data_loss: false };
+        let replaced = controller.change_members_by_logs(&replace, None, &[], &LogEnds::new(), &damaged, &copies);
+        [controller.reassign_by_damage(&[wanted], &damaged, &copies).reply[0].is_err(), replaced.reply.is_err()]
+    };
+    assert_eq!(is_refused(1, &[1, 2]), [true, true]);
+    assert_eq!(is_refused(1, &[2, 3]), [false, true]);
+    assert_eq!(is_refused(3, &[1, 2]), [false, false], "the running nodes know of no loss");
 }
 
 #[test]
@@ -215,7 +239,9 @@ fn the_longest_remaining_log_leads_after_a_loss() {
         let ends: LogEnds = [(log, 1), (log, 2)].into_iter().zip(ends).collect();
         let replace = Command::ReplaceNode { id: 3, accept_data_loss: true };
         cluster
-            .decide(|controller| controller.change_members_by_logs(&replace, None, &[], &ends, &Default::default()))
+            .decide(|controller| {
+                controller.change_members_by_logs(&replace, None, &[], &ends, &Default::default(), &LastCopies::new())
+            })
             .unwrap();
         assert_eq!(cluster.assignment()[0].0, leader);
     }
@@ -276,7 +302,9 @@ fn a_replica_that_is_down_is_preferred_to_one_that_has_just_begun() {
     let (replace, ends) =
         (Command::ReplaceNode { id: 1, accept_data_loss: true }, LogEnds::from([((log, 3), (0, 10))]));
     cluster
-        .decide(|controller| controller.change_members_by_logs(&replace, None, &[], &ends, &Default::default()))
+        .decide(|controller| {
+            controller.change_members_by_logs(&replace, None, &[], &ends, &Default::default(), &LastCopies::new())
+        })
         .unwrap();
     cluster.start(2);
     cluster.report_logs(&[(2, 90), (3, 10)]);

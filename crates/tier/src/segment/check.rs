@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use chronik_state::ids::Offset;
-use chronik_state::tier::SegmentCheck;
+use chronik_state::tier::{SegmentCheck, TieredSegment};
 
 use super::{ChunkEntry, TierError, UploadBudget, names, read_chunk, read_index};
-use crate::Store;
+use crate::{ErrorKind, Object, Store, StoreError};
 
 /// A record that the store lacks.
 pub struct Loss {
@@ -20,7 +20,7 @@ pub struct Loss {
 
 /// Checks a segment in the directory `partition`, and returns the first loss that it finds.
 ///
-/// Without a missed record, the sizes of the parts are enough in a bucket. That keeps checksums of its own, and may bill each byte that is read.
+/// Without a missed record, the sizes of the parts and one byte are enough in a bucket. That keeps checksums of its own, and may bill each byte that is read.
 pub async fn check(
     store: &Store,
     partition: &str,
@@ -36,7 +36,9 @@ pub async fn check(
         }
     };
     let directory = names::segment(partition, segment.id);
-    let sizes = BTreeMap::from_iter(store.list(&directory).await?.into_iter().map(|it| (it.key, it.size_bytes)));
+    let objects = store.list(&directory).await?;
+    probe(store, &objects).await?;
+    let sizes = BTreeMap::from_iter(objects.into_iter().map(|it| (it.key, it.size_bytes)));
     let missed = missed_offset.and_then(|missed| index.chunks_from(missed.max(start_offset)).first());
     for entry in missed.into_iter().chain(index.chunks_from(offset).iter().filter(|entry| Some(*entry) != missed)) {
         let key = names::part(&directory, entry.part);
@@ -60,4 +62,29 @@ pub async fn check(
         }
     }
     Ok(None)
+}
+
+/// Returns whether the listing of a segment has its index and enough bytes for its records, and its parts are not archived.
+pub async fn looks_whole(store: &Store, partition: &str, segment: &TieredSegment) -> Result<bool, StoreError> {
+    let directory = names::segment(partition, segment.id);
+    let objects = store.list(&directory).await?;
+    let part_bytes: u64 = parts(&objects).map(|part| part.size_bytes).sum();
+    let is_listed = part_bytes >= segment.bytes && objects.iter().any(|it| it.key == names::index(&directory));
+    Ok(is_listed && !probe(store, &objects).await.is_err_and(|error| error.is_archived()))
+}
+
+/// A bucket lists an archived object like any other. Its rules go by age and a minimum size, so they take the largest part first.
+async fn probe(store: &Store, objects: &[Object]) -> Result<(), StoreError> {
+    let largest =
+        parts(objects).max_by_key(|part| part.size_bytes).filter(|it| it.size_bytes > 0 && !store.is_directory());
+    let Some(largest) = largest else { return Ok(()) };
+    match store.read_range(&largest.key, 0..1).await {
+        // Some stores list a deleted object for a while.
+        Err(error) if error.kind != ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+fn parts(objects: &[Object]) -> impl Iterator<Item = &Object> {
+    objects.iter().filter(|object| object.key.ends_with(".part"))
 }

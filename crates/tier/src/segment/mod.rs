@@ -16,7 +16,7 @@ mod upload_budget;
 use chronik_log::ReadError;
 use chronik_state::tier::owner::NotOwner;
 
-pub use check::{Loss, check};
+pub use check::{Loss, check, looks_whole};
 pub use cost::Cost;
 pub use format::{Chunk, ChunkEntry, Index};
 pub use owner::claim;
@@ -41,8 +41,8 @@ pub enum TierError {
     )]
     LastCopy { loss: String, reason: String, offset: i64, end_offset: i64 },
     #[error(
-        "the store has lost records ({loss}). A replica that has them uploads them again within a minute. Otherwise restore \
-         the object, or give up the records before offset {end_offset} with DeleteRecords"
+        "the store has lost records ({loss}). A replica that has them uploads them again within a minute, so start any \
+         that is stopped. Otherwise restore the object, or give up the records before offset {end_offset} with DeleteRecords"
     )]
     Lost { loss: String, end_offset: i64 },
     #[error("it has only a part of their segment")]
@@ -67,6 +67,11 @@ pub enum TierError {
 }
 
 impl TierError {
+    /// Returns whether an object lies in a storage class that cannot be read.
+    pub fn is_archived(&self) -> bool {
+        matches!(self, TierError::Store(error) if error.is_archived())
+    }
+
     /// Returns whether an object is missing or damaged, so that a retry will not help.
     pub fn is_loss(&self) -> bool {
         matches!(self, TierError::Damaged(_) | TierError::Store(StoreError { kind: ErrorKind::NotFound, .. }))

@@ -80,9 +80,10 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
             }
             _ => control.metadata.damaged_replicas(),
         };
+        let last_copies = control.metadata.last_copies();
         let decide = |controller: &Controller| {
             let (lately, throttle) = (heard(control, controller.image()), request.throttle_bytes_per_second);
-            let decided = controller.change_members_by_logs(&command, throttle, &lately, &ends, &damaged);
+            let decided = controller.change_members_by_logs(&command, throttle, &lately, &ends, &damaged, &last_copies);
             has_changed = !decided.records.is_empty();
             Decision { records: if request.dry_run { Vec::new() } else { decided.records }, reply: decided.reply }
         };
@@ -125,7 +126,7 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
     let last_copies = control.metadata.last_copies().into_keys().filter(|_| image.has_member_changes());
     report.obstacles.extend(BTreeSet::from_iter(last_copies.map(|(_, id)| id)).into_iter().map(|id| {
         format!(
-            "node {id} keeps records that the object store has lost, whose moves may wait for their upload: see chronik-server cluster status"
+            "node {id} may have records that the object store has lost, whose moves may wait until that loss has ended: see chronik-server cluster status"
         )
     }));
     let (voters_max, lists_moves) = (control.config.voters_max, request.dry_run);

@@ -9,7 +9,7 @@ use super::{LEVEL, NO_DIRECTORY, Plan, Refusal, RefusalKind, Sizes, plan};
 use crate::health::bytes_text;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::metadata::elect::Edit;
-use crate::metadata::fitness::DamagedReplicas;
+use crate::metadata::fitness::{DamagedReplicas, LastCopies};
 use crate::metadata::record::{BrokerRecord, Endpoint, RebalanceRecord, Record, Transition};
 use crate::metadata::{CHRONIK_VERSION, Controller, Decision, Image, Partition};
 use crate::rule::{Rule, upheld};
@@ -47,7 +47,14 @@ impl Controller {
         throttle_bytes_per_second: Option<u64>,
         heard: &[BrokerId],
     ) -> Decision<Result<(), Refusal>> {
-        self.change_members_by_logs(command, throttle_bytes_per_second, heard, &LogEnds::new(), &DamagedReplicas::new())
+        self.change_members_by_logs(
+            command,
+            throttle_bytes_per_second,
+            heard,
+            &LogEnds::new(),
+            &DamagedReplicas::new(),
+            &LastCopies::new(),
+        )
     }
 
     /// The same, for a command that may give up records: `ends` says which of the other replicas has the most.
@@ -58,6 +65,7 @@ impl Controller {
         heard: &[BrokerId],
         ends: &LogEnds,
         damaged: &DamagedReplicas,
+        last_copies: &LastCopies,
     ) -> Decision<Result<(), Refusal>> {
         let image = &self.image;
         let mut rebalance = image.rebalance();
@@ -66,13 +74,13 @@ impl Controller {
             Command::AddNode { id, ref endpoints, ref rack } => super::join::add_node(image, id, endpoints, rack),
             Command::RemoveNode { id, force, fewer_copies, accept_data_loss } => {
                 let broker = member(image, id)?;
-                let forced = force.then_some(Force { heard, ends, damaged, accept_data_loss });
+                let forced = force.then_some(Force { heard, ends, damaged, last_copies, accept_data_loss });
                 remove_node(image, broker, fewer_copies, forced)
             }
             Command::RemoveNodes { ref ids, fewer_copies } => remove_nodes(image, ids, fewer_copies),
             Command::CancelRemoval { id } => cancel_removal(member(image, id)?),
             Command::ReplaceNode { id, accept_data_loss } => {
-                replace_node(image, member(image, id)?, Force { heard, ends, damaged, accept_data_loss })
+                replace_node(image, member(image, id)?, Force { heard, ends, damaged, last_copies, accept_data_loss })
             }
             Command::Rebalance { copies } => start_rebalance(image, copies, &mut rebalance),
             Command::CancelRebalance => cancel_rebalance(image, &mut rebalance, damaged),
@@ -130,6 +138,7 @@ struct Force<'a> {
     heard: &'a [BrokerId],
     ends: &'a LogEnds,
     damaged: &'a DamagedReplicas,
+    last_copies: &'a LastCopies,
     accept_data_loss: bool,
 }
 
@@ -186,7 +195,13 @@ fn remove_node(image: &Image, broker: &BrokerRecord, fewer_copies: bool, forced:
             image,
             broker,
             leaving,
-            Force { heard: &[], ends: &LogEnds::new(), damaged: &DamagedReplicas::new(), accept_data_loss: true },
+            Force {
+                heard: &[],
+                ends: &LogEnds::new(),
+                damaged: &DamagedReplicas::new(),
+                last_copies: &LastCopies::new(),
+                accept_data_loss: true,
+            },
         ),
         None => Ok(Vec::from([broker.with_transition(Some(leaving))])),
     }
@@ -314,7 +329,9 @@ fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, force: F
         broker.raft_id().is_some() && !held.offline.contains(&id) && complete.all(is_unusable)
     };
     let partitions: Vec<LogId> = held()
-        .filter(|(log, partition)| depends(partition) || has_last_copy(*log, partition))
+        .filter(|(log, partition)| {
+            depends(partition) || has_last_copy(*log, partition) || force.last_copies.contains_key(&(*log, id))
+        })
         .map(|(log, _)| log)
         .collect();
     if !partitions.is_empty() && !force.accept_data_loss && upheld(Rule::DataLossNeedsConsent) {
