@@ -272,7 +272,8 @@ class Proxy(Handler):
         self.count(True)
         with store.lock:
             store.put_headers = self.headers if self.command == "PUT" else store.put_headers
-            store.requests.append((self.command, self.path))
+            # A node reads one byte to tell an archived part, at times that no case controls.
+            store.requests.append((self.command, self.path + ("#probe" if self.headers.get("Range") == "bytes=0-0" else "")))
             store.authorization = self.headers.get("Authorization", "")
             fault = next((fault for fault in store.faults if fault.strikes(self.command, self.path)), None)
         kind = fault and fault.kind
