@@ -64,6 +64,15 @@ pub(super) async fn missing_users<'a>(cluster: &Cluster, saved: &'a [Credential]
     Ok(Vec::from_iter(BTreeSet::from_iter(saved.filter(|user| !live.contains(*user)))))
 }
 
+/// Returns the saved users that have another password in the cluster, or the same one with another salt.
+pub(super) async fn differing_users<'a>(cluster: &Cluster, saved: &'a [Credential]) -> Result<Vec<&'a str>, Error> {
+    let live = read_users(cluster).await?;
+    let live = BTreeMap::from_iter(live.chunk_by(|a, b| a.user == b.user).map(|own| (&own[0].user, own)));
+    let differing =
+        saved.chunk_by(|a, b| a.user == b.user).filter(|own| live.get(&own[0].user).is_some_and(|live| live != own));
+    Ok(differing.map(|own| own[0].user.as_str()).collect())
+}
+
 pub(super) async fn user_names(cluster: &Cluster) -> Result<BTreeSet<String>, Error> {
     let request = message!(DescribeUserScramCredentialsRequest { users: None });
     let response = cluster.ask(To::Any, &request, USERS, |_| 0).await?;

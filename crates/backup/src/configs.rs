@@ -1,10 +1,11 @@
 //! Reads and writes the dynamic configs of topics, brokers, groups, client metrics and teams.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use chronik_client::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use chronik_client::messages::{IncrementalAlterConfigsRequest, ListConfigResourcesRequest};
-use chronik_client::{ApiKey, Cluster, ErrorCode, To, Topics, Versions, message};
+use chronik_client::{ApiKey, Cluster, ErrorCode, Metadata, To, Topics, Versions, message};
 use chronik_state::backup::deletion::DELETING_CONFIG;
 use chronik_state::backup::{LINEAGE_CONFIG, Lineage};
 use chronik_state::link::{
@@ -170,6 +171,23 @@ pub(super) async fn read_settings(cluster: &Cluster, lacks: Option<&mut Vec<Stri
         lacks.push(format!("the configs of {}, which the user may not describe", listed("group", &denied)));
     }
     Ok(settings)
+}
+
+/// Returns the nodes that have replicas and are down. Only a node itself describes its own dynamic configs.
+pub(super) fn stopped_nodes(metadata: &Metadata) -> BTreeSet<i32> {
+    let replicas =
+        metadata.topics.values().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas);
+    replicas.copied().filter(|id| !metadata.brokers.contains_key(id)).collect()
+}
+
+/// Keeps the `stored` configs of the nodes that are down.
+pub(super) fn keep_stopped_nodes(settings: &mut Vec<Settings>, stored: &[Settings], metadata: &Metadata) {
+    for name in stopped_nodes(metadata).iter().map(i32::to_string) {
+        let is_its = |saved: &&Settings| saved.resource_type == BROKER && saved.name == name;
+        if !settings.iter().any(|read| is_its(&read)) {
+            settings.extend(stored.iter().find(is_its).cloned());
+        }
+    }
 }
 
 /// Completes the topics of a backup before version 0.18, which has some of [`RETENTION`] only as dynamic configs of all brokers.

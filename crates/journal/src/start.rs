@@ -176,10 +176,10 @@ async fn restore(journal: &Journal, cluster: &Cluster, repository: &Repository) 
     let observer = KeptWarnings { warnings: RefCell::default(), faults: &journal.node.restore_faults };
     let Some(number) = chosen_entry(journal, repository, &observer).await? else {
         let url = repository.store.url();
-        if url.starts_with("file:") && !journal.config.never_starts_empty && !*journal.had_journal.lock() {
+        if !journal.config.never_starts_empty && !*journal.had_journal.lock() {
             warn!(
                 url,
-                "the directory has nothing to restore, so the cluster starts empty. Unless the cluster is new, stop it, mount \
+                "the store has nothing to restore, so the cluster starts empty. Unless the cluster is new, stop it, correct the URL or mount \
                  the file system, and start on empty data directories. `backup.never_start_empty` refuses such a start"
             );
         }

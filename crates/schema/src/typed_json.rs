@@ -84,7 +84,10 @@ impl<V: Visitor> Decoder<'_, V> {
             let Some(position) = is_next.then_some(next).or_else(|| declared.position(&name)) else {
                 match self.reader.skip(0)? {
                     "null" => {}
-                    value => self.visitor.undeclared(place, value.as_bytes()),
+                    value => {
+                        self.visitor.undeclared(place, value.as_bytes());
+                        self.visitor.undeclared_name(place, &name);
+                    }
                 }
                 continue;
             };

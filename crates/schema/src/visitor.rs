@@ -53,6 +53,9 @@ pub trait Visitor {
     /// Reports encoded fields that the type of the struct lacks.
     fn undeclared(&mut self, _place: Self::Place, _bytes: &[u8]) {}
 
+    /// Reports the name of such a property of a JSON object.
+    fn undeclared_name(&mut self, _place: Self::Place, _name: &str) {}
+
     /// Reports that a value lacks a part of its encoding: digits of a JSON number, undeclared fields outside of a struct, or
     /// that a Protobuf field is set to null.
     fn lacks_part(&mut self, _place: Self::Place) {}

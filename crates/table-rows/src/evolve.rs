@@ -2,13 +2,13 @@
 //!
 //! Columns are only added, renamed or widened. So every file that was written stays valid, and no field ID is used twice.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 
 use chronik_iceberg::{Field as Column, Type as ColumnType};
 use chronik_schema::{Field, RecordError, Struct, Type};
 
 use crate::convert::{column_type, compound_type};
-use crate::identity::{Evidence, Names, Rivals, Scope, assign, needs_other_name, wanted_name};
+use crate::identity::{Compared, Evidence, Names, Rivals, Scope, assign, needs_other_name, wanted_name};
 use crate::inherited;
 use crate::layout::{Layout, ROOT_ID};
 use crate::limits::{COLUMNS_MAX, DEPTH_MAX, MAPPING_BYTES_MAX};
@@ -27,13 +27,25 @@ pub(crate) struct Source<'a> {
     pub(crate) arranges_columns: bool,
     /// The columns after this one are of skipped versions, and in no file. They stay only if this schema needs them.
     pub(crate) last_used_column_id: Option<i32>,
-    /// The ranks of the versions of its subject that are not deleted; `None` where numbers identify no fields.
-    pub(crate) compared: Option<&'a BTreeSet<i32>>,
+    /// `None` where numbers identify no fields.
+    pub(crate) compared: Option<&'a Compared>,
+    /// The type is a registered JSON Schema.
+    pub(crate) is_json_schema: bool,
 }
 
 /// Returns the new mapping and the plan. An error makes the records of the schema bad rows.
 pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping, Step), RecordError> {
-    let Mapping { mut fields, last_column_id, origins, schemas, inherited, inherited_renames, ranks } = mapping.clone();
+    let Mapping {
+        mut fields,
+        last_column_id,
+        origins,
+        schemas,
+        inherited,
+        inherited_renames,
+        ranks,
+        undeclared,
+        inherited_properties,
+    } = mapping.clone();
     let mut evolver = Evolver { source, last_column_id, origins, before: mapping, parent: String::new() };
     let mut step = through_optional(source.tree, |tree| {
         if source.unwraps_debezium { evolver.envelope(&mut fields, tree) } else { evolver.row(&mut fields, tree) }
@@ -45,6 +57,8 @@ pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping,
         inherited,
         inherited_renames,
         ranks,
+        undeclared,
+        inherited_properties,
         fields: [own, &added, fixed].concat(),
         last_column_id: evolver.last_column_id,
         origins: evolver.origins,
@@ -154,8 +168,15 @@ impl Evolver<'_> {
                 None => {
                     // The values of a struct that becomes a union, or back, go to other members.
                     let is_other_kind = |origin: &Origin| depth > 1 && !members.may_fill(origin);
-                    let is_half = |origin: &Origin| is_other_kind(origin) || scope.may_continue(field, origin);
-                    let split_from = unfilled.iter().copied().find(|id| is_half(&self.origins[id]));
+                    let is_half = |column: &&Column| {
+                        let origin = &self.origins[&column.id];
+                        is_other_kind(origin)
+                            || scope.may_continue(field, origin)
+                            || (is_branch && may_succeed(field, column, origin))
+                    };
+                    let half = unfilled.iter().map(|index| &columns[*index]).find(is_half).map(|column| column.id);
+                    let split_from =
+                        half.or_else(|| self.source.is_json_schema.then(|| self.before.earlier_place(&field.name))?);
                     (self.add(columns, field, is_branch, split_from)?, None)
                 }
             };
@@ -207,11 +228,12 @@ impl Evolver<'_> {
         Ok(steps)
     }
 
-    /// Returns the IDs of the columns that have an origin, and that no member has `found`.
-    fn unfilled(&self, columns: &[Column], found: &[Option<(usize, Evidence)>]) -> Vec<i32> {
+    /// Returns the indexes of the columns that have an origin, and that no member has `found`.
+    fn unfilled(&self, columns: &[Column], found: &[Option<(usize, Evidence)>]) -> Vec<usize> {
         let filled = HashSet::<usize>::from_iter(found.iter().flatten().map(|(index, _)| *index));
-        let others = columns.iter().enumerate().filter(|(index, _)| !filled.contains(index));
-        others.map(|(_, column)| column.id).filter(|id| self.origins.contains_key(id)).collect()
+        (0..columns.len())
+            .filter(|index| !filled.contains(index) && self.origins.contains_key(&columns[*index].id))
+            .collect()
     }
 
     /// Removes the columns of skipped versions. One stays if its former name keeps older records out of another that stays.
@@ -381,6 +403,13 @@ fn through_optional(kind: &Type, plan: impl FnOnce(&Type) -> Result<Step, Record
     let mut steps = skips(position);
     steps.push(plan(inner)?);
     Ok(Step::new(Action::Pass, ROOT_ID, steps))
+}
+
+/// Returns whether a new branch of a union may take the values of one that is gone: Avro promotes primitive types, and finds a record
+/// by its name without the namespace.
+fn may_succeed(branch: &Field, column: &Column, origin: &Origin) -> bool {
+    let are_leaves = matches!(shape(&branch.kind), Shape::Leaf(..)) && column.kind.children().is_empty();
+    origin.is_branch && (are_leaves || branch.name.rsplit('.').next() == origin.name.rsplit('.').next())
 }
 
 fn is_json(kind: &Type) -> bool {

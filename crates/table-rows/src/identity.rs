@@ -51,8 +51,16 @@ pub(crate) struct Scope<'a> {
     pub(crate) aliases: &'a [String],
     /// Only the name identifies a field of the message.
     pub(crate) is_renumbered: bool,
-    /// See [`Source::compared`](crate::evolve::Source::compared).
-    pub(crate) compared: Option<&'a BTreeSet<i32>>,
+    /// `None` where numbers identify no fields.
+    pub(crate) compared: Option<&'a Compared>,
+}
+
+/// The versions of a schema's subject that are not deleted. The registry has compared only those.
+#[derive(Default)]
+pub(crate) struct Compared {
+    pub(crate) ranks: BTreeSet<i32>,
+    /// Each message, number and name in the earlier ones. Empty until a schema turns out to change the columns.
+    pub(crate) fields: HashSet<(String, Option<u32>, String)>,
 }
 
 /// The reasons to take a field for the origin of a column, in the order in which the field prefers its columns.
@@ -133,7 +141,7 @@ impl Scope<'_> {
                 _ if !has_number => None,
                 Some(until) => Some(Evidence::NumberAndFormerName(until)),
                 None if origin.name == field.name => Some(Evidence::NumberAndName),
-                None => (is_within && self.was_compared_with(origin.span(message).last)).then_some(Evidence::Number),
+                None => (is_within && self.was_compared_with(field, origin)).then_some(Evidence::Number),
             };
         }
         // A rename speaks only for its own record or message: other types of event in the topic may have a field of that name.
@@ -158,16 +166,23 @@ impl Scope<'_> {
 
     /// Returns whether a field that gets a new column may be the one that has filled another, which it cannot continue.
     pub(crate) fn may_continue(self, field: &Field, origin: &Origin) -> bool {
-        let span = origin.span(self.message.unwrap_or_default());
-        let is_doubted = self.has_number(field, origin) == Some(true) && !self.was_compared_with(span.last);
+        let has_number = |message: &str| {
+            let identifies = !self.is_renumbered && !is_numbered_by_position(message);
+            identifies && self.has_number(field, origin) == Some(true) && origin.span(message).reaches(self.schema_id)
+        };
         origin.name == field.name
             || aliases(field).any(|alias| *alias == origin.name)
-            || (is_doubted && span.reaches(self.schema_id))
+            || origin.former.get(&field.name).is_some_and(|until| self.schema_id < *until)
+            || self.message.is_some_and(has_number)
     }
 
     /// An equal number proves a rename only between versions that the registry has compared.
-    fn was_compared_with(self, other: i32) -> bool {
-        self.compared.is_none_or(|compared| compared.contains(&self.schema_id) && compared.contains(&other))
+    fn was_compared_with(self, field: &Field, origin: &Origin) -> bool {
+        let message = self.message.unwrap_or_default();
+        self.compared.is_none_or(|Compared { ranks, fields }| {
+            let was_its_name = || fields.contains(&(message.to_owned(), field.number, origin.name.clone()));
+            ranks.contains(&self.schema_id) && (ranks.contains(&origin.span(message).last) || was_its_name())
+        })
     }
 
     /// Returns whether the columns show that the numbers of the message have shifted: a name that two schemas have is no rename.

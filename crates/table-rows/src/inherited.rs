@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_iceberg::{Field as Column, Type};
 
-use crate::mapping::{Mapping, Origin, Origins};
+use crate::mapping::{Mapping, Origin, Origins, name_hash};
 
 /// The paths of former names under which one struct is known.
 const PATHS_MAX: usize = 8;
@@ -19,7 +19,9 @@ impl Mapping {
         inherited.extend(names.into_iter().filter_map(|(key, name)| Some((key, name?))));
         let mut inherited_renames = self.inherited_renames.clone();
         collect_renames(&self.fields, &[String::new()], &self.origins, &mut inherited_renames);
-        Mapping { inherited, inherited_renames, ..Mapping::default() }
+        let properties = self.origins.values().filter(|origin| origin.is_of_json_schema());
+        let inherited_properties = properties.map(|origin| name_hash(&origin.name)).collect();
+        Mapping { inherited, inherited_renames, inherited_properties, ..Mapping::default() }
     }
 
     /// Forgets the renames of the replaced tables, so that none counts as missed.

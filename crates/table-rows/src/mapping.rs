@@ -33,6 +33,8 @@ pub(crate) const FIRST_RESERVED_FIELD_ID: i32 = i32::MAX - 200;
 
 /// The highest IDs stay.
 const NOTED_SCHEMAS_MAX: usize = 256;
+/// From this number on, any name counts as one of them.
+pub(crate) const UNDECLARED_NAMES_MAX: usize = 256;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Mapping {
@@ -48,6 +50,10 @@ pub struct Mapping {
     /// The [`Origins`] take a higher schema ID for a later version. A version that another subject has registered first keeps its
     /// low ID, and has the number here in its place. `None` in a table from before this rule, which goes by the IDs alone.
     pub(crate) ranks: Option<BTreeMap<i32, i32>>,
+    /// The hashed names of JSON properties that rows have only in `_raw`, because their schema lacked them.
+    pub(crate) undeclared: BTreeSet<u32>,
+    /// The hashed names of the JSON properties that had columns in the replaced table.
+    pub(crate) inherited_properties: BTreeSet<u32>,
 }
 
 /// By field ID. A column that another program has added has no origin, and gets nulls.
@@ -122,6 +128,14 @@ struct Property<T> {
     inherited_renames: BTreeMap<String, i32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ranks: Option<BTreeMap<i32, i32>>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    undeclared: BTreeSet<u32>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    inherited_properties: BTreeSet<u32>,
+}
+
+pub(crate) fn name_hash(name: &str) -> u32 {
+    crc32fast::hash(name.as_bytes())
 }
 
 impl Origin {
@@ -150,6 +164,11 @@ impl Origin {
         });
     }
 
+    /// Returns whether a registered schema has filled the column, and no Avro record or Protobuf message is known to.
+    pub(crate) fn is_of_json_schema(&self) -> bool {
+        self.schema > 0 && self.numbers.is_empty() && self.records.iter().all(|record| *record == 0)
+    }
+
     /// Returns whether several messages or formats fill the column.
     pub(crate) fn is_shared(&self) -> bool {
         self.numbers.len() > 1 || !(self.numbers.is_empty() || self.records.is_empty())
@@ -171,9 +190,19 @@ impl Default for Mapping {
             Field::optional(RAW_FIELD_ID, "_raw", Type::Binary),
             Field::optional(ERROR_FIELD_ID, "_error", Type::String),
         ];
-        let (origins, schemas, inherited, inherited_renames) = Default::default();
+        let (origins, schemas, inherited, inherited_renames, undeclared, inherited_properties) = Default::default();
         let ranks = Some(BTreeMap::new());
-        Self { fields, last_column_id: LAST_FIXED_FIELD_ID, origins, schemas, inherited, inherited_renames, ranks }
+        Self {
+            fields,
+            last_column_id: LAST_FIXED_FIELD_ID,
+            origins,
+            schemas,
+            inherited,
+            inherited_renames,
+            ranks,
+            undeclared,
+            inherited_properties,
+        }
     }
 }
 
@@ -206,6 +235,8 @@ impl Mapping {
             inherited: stored.inherited,
             inherited_renames: stored.inherited_renames,
             ranks: stored.ranks,
+            undeclared: stored.undeclared,
+            inherited_properties: stored.inherited_properties,
         })
     }
 
@@ -266,7 +297,24 @@ impl Mapping {
 
     /// Counts the columns whose field may have further values in another, as after a change of its type.
     pub fn split_columns(&self) -> usize {
-        self.origins.values().filter_map(|origin| origin.split_from).filter(|id| self.origins.contains_key(id)).count()
+        let others = self.origins.values().filter_map(|origin| origin.split_from);
+        others.filter(|id| *id == RAW_FIELD_ID || self.origins.contains_key(id)).count()
+    }
+
+    pub(crate) fn note_undeclared(&mut self, names: &[u32]) {
+        for name in names {
+            if self.undeclared.len() < UNDECLARED_NAMES_MAX {
+                self.undeclared.insert(*name);
+            }
+        }
+    }
+
+    /// Returns the column in which earlier rows may have a property that a JSON Schema now declares: `_raw` or `_text`.
+    pub(crate) fn earlier_place(&self, name: &str) -> Option<i32> {
+        let is_undeclared = self.undeclared.len() >= UNDECLARED_NAMES_MAX || self.undeclared.contains(&name_hash(name));
+        let is_untyped = || self.origins.values().all(|origin| origin.schema == 0);
+        let text = self.origins.iter().find(|(_, origin)| origin.name == "_text").filter(|_| is_untyped());
+        is_undeclared.then_some(RAW_FIELD_ID).or(text.map(|(id, _)| *id))
     }
 
     /// Returns the number that stands for a schema in the [`Origins`].
@@ -299,6 +347,8 @@ impl Mapping {
             inherited,
             inherited_renames,
             ranks,
+            undeclared: self.undeclared.clone(),
+            inherited_properties: self.inherited_properties.clone(),
         })
         .expect("the keys are numbers and strings")
     }

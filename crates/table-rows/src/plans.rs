@@ -197,7 +197,7 @@ impl Plans {
                 self.mapping.note_schema(registered.id, &registered.schema);
             }
         }
-        Ok((self.registered(registered, payload.message, lookup)?, payload))
+        Ok((self.registered(registered, Some(payload.message), lookup)?, payload))
     }
 
     fn plain<'v>(&mut self, value: &'v [u8], lookup: &mut Lookup<'_>) -> Result<(Arc<Plan>, &'v [u8]), Obstacle> {
@@ -207,7 +207,7 @@ impl Plans {
         let format = match self.latest(lookup)? {
             Some(latest) if latest.schema.format() == Format::Json => {
                 lookup.schema_id = Some(latest.id);
-                let plan = self.registered(latest, 0, lookup)?;
+                let plan = self.registered(latest, None, lookup)?;
                 let payload = ConnectSchema::schemaless_payload(value).filter(|_| plan.lacks_field("payload"));
                 return Ok((plan, payload.unwrap_or(value)));
             }
@@ -229,18 +229,19 @@ impl Plans {
         }
     }
 
+    /// `framed` is the message of a value that names its schema.
     fn registered(
         &mut self,
         Registered { id, schema }: Registered,
-        message: usize,
+        framed: Option<usize>,
         lookup: &mut Lookup<'_>,
     ) -> Result<Arc<Plan>, Obstacle> {
-        let key = Some(plan_key(id, &schema, message));
+        let (key, message) = (Some(plan_key(id, &schema, framed.unwrap_or(usize::MAX))), framed.unwrap_or(0));
         if let Some(planned) = self.by_schema.get(&key) {
             return Ok(planned.clone()?);
         }
         let (tree, has_twin) = match (schema.tree(message), schema.has_twin(message)) {
-            (Ok(tree), has_twin) if schema.format() == Format::Json && !self.unwraps_debezium => {
+            (Ok(tree), has_twin) if framed.is_none() && !self.unwraps_debezium => {
                 (Ok(with_retired(tree, id, &self.mapping, lookup.schemas)?), has_twin)
             }
             other => other,
@@ -325,6 +326,7 @@ impl Plans {
             arranges_columns,
             last_used_column_id: None,
             compared: None,
+            is_json_schema: matches!(&encoding, Encoding::Registered { schema, .. } if schema.format() == Format::Json),
         };
         let evolved = match &encoding {
             Encoding::Registered { schema, .. } => {

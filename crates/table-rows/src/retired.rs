@@ -6,11 +6,11 @@ use chronik_schema::{Format, SchemaId, Type};
 
 use crate::evolve::{can_hold, optional};
 use crate::inherited::members;
-use crate::mapping::{Mapping, Origins};
+use crate::mapping::{Mapping, name_hash};
 use crate::record::{Schemas, Unavailable};
 use crate::versions::EARLIER_MAX;
 
-/// Returns the `tree` of the version `id`, with those properties of the earlier versions that have a column.
+/// Returns the `tree` of the version `id`, with those properties of the earlier versions that have a column, or had one before a rebuild.
 pub(crate) fn with_retired(
     mut tree: Type,
     id: i32,
@@ -21,34 +21,39 @@ pub(crate) fn with_retired(
     for version in earlier.into_iter().rev().take(EARLIER_MAX) {
         let found = schemas.by_id(SchemaId::Id(version))?.filter(|found| found.schema.format() == Format::Json);
         if let Some(Ok(earlier)) = found.map(|found| found.schema.tree(0)) {
-            add(&mut tree, &earlier, &mapping.fields, &mapping.origins);
+            add(&mut tree, &earlier, &mapping.fields, mapping);
         }
     }
     Ok(tree)
 }
 
 /// `columns` are those of the first struct within the types.
-fn add(kind: &mut Type, earlier: &Type, columns: &[Column], origins: &Origins) {
+fn add(kind: &mut Type, earlier: &Type, columns: &[Column], mapping: &Mapping) {
     let branch = optional(kind).map(|(position, _)| position);
     match (kind, optional(earlier).map_or(earlier, |(_, inner)| inner)) {
         (Type::Union(branches), earlier) => {
-            branch.into_iter().for_each(|position| add(&mut branches[position].kind, earlier, columns, origins));
+            branch.into_iter().for_each(|position| add(&mut branches[position].kind, earlier, columns, mapping));
         }
         (Type::List(own), Type::List(earlier)) | (Type::Map(_, own), Type::Map(_, earlier)) => {
-            add(own, earlier, columns, origins);
+            add(own, earlier, columns, mapping);
         }
         (kind @ Type::Struct(_), Type::Struct(earlier)) => {
             let Type::Struct(own) = kind else { return };
             let mut fields = own.fields.clone();
             for field in &earlier.fields {
                 let is_its = |column: &&Column| {
-                    origins.get(&column.id).is_some_and(|origin| origin.name == field.name)
+                    mapping.origins.get(&column.id).is_some_and(|origin| origin.name == field.name)
                         && can_hold(&column.kind, &field.kind)
                 };
-                match (columns.iter().find(is_its), own.position(&field.name)) {
-                    (Some(column), Some(at)) => add(&mut fields[at].kind, &field.kind, members(&column.kind), origins),
-                    (Some(_), None) => fields.push(field.clone()),
-                    (None, _) => {}
+                let column = columns.iter().find(is_its);
+                match own.position(&field.name) {
+                    Some(at) => {
+                        add(&mut fields[at].kind, &field.kind, column.map_or(&[], |it| members(&it.kind)), mapping)
+                    }
+                    None if column.is_some() || mapping.inherited_properties.contains(&name_hash(&field.name)) => {
+                        fields.push(field.clone());
+                    }
+                    None => {}
                 }
             }
             if own.meaning.is_none() {

@@ -6,6 +6,7 @@ use crate::chunk::Cell;
 use crate::convert::{self, Conversion, Parts, out_of_range};
 use crate::layout::{ROOT, ROOT_ID};
 use crate::limits::ROW_BYTES_MAX;
+use crate::mapping::{UNDECLARED_NAMES_MAX, name_hash};
 use crate::placeholder::{DELETED, PLACEHOLDER, Placeholders, Unchanged, encodes_placeholder};
 use crate::row_group::RowGroup;
 use crate::step::{Action, Step};
@@ -31,6 +32,8 @@ pub(crate) struct Shredder<'a> {
     deleted_column: Option<i32>,
     /// That field is true.
     marks_deletion: bool,
+    /// The hashed names of the properties that the schema lacks.
+    pub(crate) undeclared: Vec<u32>,
 }
 
 #[derive(Clone, Copy)]
@@ -65,6 +68,7 @@ impl<'a> Shredder<'a> {
             has_column: false,
             deleted_column: None,
             marks_deletion: false,
+            undeclared: Vec::new(),
         }
     }
 
@@ -194,6 +198,12 @@ impl<'a> Visitor for Shredder<'a> {
         if matches!(place.step.action, Action::Struct | Action::Compound(_)) {
             self.conversion.is_lossy = true;
             self.has_raw_placeholder |= self.placeholders.is_some() && encodes_placeholder(bytes);
+        }
+    }
+
+    fn undeclared_name(&mut self, place: Place<'a>, name: &str) {
+        if place.step.action == Action::Struct && self.undeclared.len() < UNDECLARED_NAMES_MAX {
+            self.undeclared.push(name_hash(name));
         }
     }
 

@@ -7,6 +7,7 @@ use std::mem::discriminant;
 use chronik_schema::{Field, Format, RecordError, Schema, SchemaId, Type};
 
 use crate::evolve::{Source, evolve, optional};
+use crate::identity::Compared;
 use crate::mapping::{Mapping, Origin};
 use crate::record::{Registered, Schemas, Unavailable};
 use crate::step::Step;
@@ -30,13 +31,22 @@ pub(crate) fn evolve_version(
     }
     let versions = schemas.versions(source.schema_id)?;
     let mapping = &with_ranks(mapping, &versions, source.schema_id);
-    let compared = BTreeSet::from_iter(schemas.live_versions(source.schema_id)?.into_iter().map(|id| mapping.rank(id)));
-    let source = &Source { schema_id: mapping.rank(source.schema_id), compared: Some(&compared), ..*source };
-    let direct = evolve(mapping, source);
+    let ranks = schemas.live_versions(source.schema_id)?.into_iter().map(|id| mapping.rank(id)).collect();
+    let (mut compared, schema_id) = (Compared { ranks, ..Compared::default() }, mapping.rank(source.schema_id));
+    let mut direct = evolve(mapping, &Source { schema_id, compared: Some(&compared), ..*source });
     if direct.as_ref().is_ok_and(|(evolved, _)| is_known(mapping, evolved)) {
         return Ok(direct);
     }
-    let earlier = earlier(mapping, &versions, source.schema_id, format, schemas)?;
+    let earlier = earlier(mapping, &versions, schema_id, format, schemas)?;
+    for version in earlier.iter().filter(|version| format == Format::Protobuf && compared.ranks.contains(&version.id)) {
+        let mut numbers = Numbers::new();
+        counterpart(&version.schema, source.tree).into_iter().for_each(|tree| note_numbers(&tree, &mut numbers));
+        compared.fields.extend(numbers.into_iter().map(|((message, number), name)| (message, number, name)));
+    }
+    let source = &Source { schema_id, compared: Some(&compared), ..*source };
+    if !compared.fields.is_empty() {
+        direct = evolve(mapping, source);
+    }
     let replayed = replay(mapping, &earlier, source).and_then(|replayed| {
         evolve(&replayed, &Source { last_used_column_id: Some(mapping.last_column_id), ..*source }).ok()
     });

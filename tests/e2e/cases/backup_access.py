@@ -433,3 +433,16 @@ def a_restore_names_the_saved_password_that_replaces_the_administrators(cx):
         error = run_as(cx, security, ADMIN, line).error
         assert f"warning: the restore stores the saved password of user `{ADMIN}`, to whom" in error, error
     wait_for_log(cx.broker, "a restore has stored the saved password of a super user")
+
+
+@case(fresh=True, only_chronik=True)
+def a_recovery_names_the_users_that_differ_from_the_saved_ones(cx):
+    security = start_secured(cx)
+    security.add_user("alice"), security.add_user("bob")
+    run_as(cx, security, ADMIN, "backup create")
+    assert "warning: this cluster" not in run_as(cx, security, ADMIN, "backup restore --dry-run").error
+    destroy(cx, security.nodes)
+    cx.broker.start()
+    security.add_user("alice"), security.add_user("eve")
+    error = " ".join(run_as(cx, security, ADMIN, "backup restore").error.split())
+    assert "of principal `User:eve` that the backup lacks" in error and "own password of user `alice`, which" in error, error

@@ -306,3 +306,35 @@ def a_common_point_names_later_configs_and_nothing_else(cx):
         delete(cx, journal, name)
     journal.backups("restore", "orders", "offers", "--dry-run")
     assert "`prices`" in str(journal.backups("restore", "orders", "prices", code=INCOMPLETE)["lacks"])
+
+
+@case(fresh=True, only_chronik=True)
+def a_chosen_backup_names_the_other_topics_and_a_later_journal(cx):
+    journal = start_with_orders(cx)
+    produce_lines(cx, cx.topic(name="payments"), "a")
+    whole, partial = (journal.backups("create", *topics)["backup"] for topics in ((), ("orders",)))
+    produce_lines(cx, "orders", "b")
+    journal.wait()
+    destroy(cx, [cx.broker])
+    del cx.broker.tables["backup"]
+    cx.broker.start()
+    for backup, lacks_topic in (whole, False), (partial, True):
+        error = " ".join(journal.backups.run("restore", "--backup", backup, "--dry-run").error.split())
+        equal(["journal of this backup's cluster goes on" in error, "topic `payments`" in error], [True, lacks_topic], error)
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def the_configs_of_a_stopped_node_stay_in_the_journal(cx):
+    journal = Journal(cx, Directory(cx)).start()
+    commands.run(cx, "topic", "create", "orders", "--replication-factor", 3)
+    commands.run(cx, "setting", "set", "--node", 3, "max.connections=777")
+    journal.wait()
+    cx.cluster[3].stop()
+    commands.run(cx, "topic", "create", "later", "--replication-factor", 2)
+    until = journal.wait()
+    assert "warning: node 3 is down" in journal.backups.run("create", "orders").error
+    cx.cluster[3].start()
+    commands.run(cx, "setting", "set", "--node", 3, "--unset", "max.connections")
+    journal.backups("restore", "orders", "--prefix", "copy.", "--until", until, "--include", "settings")
+    eventually(lambda: "777" in commands.run(cx, "setting", "list", "--node", 3).out, "the setting is back")

@@ -91,7 +91,10 @@ class Lake(Handler):
         query, entries = dict(parse_qsl(urlsplit(self.path).query)), self.entries.copy()
         if query.get("comp") != "list":
             data = entries.get(self.key(self.path))
-            return self.respond(404 if data is None else 200, data or b"", [("ETag", '"1"'), ("Last-Modified", DATE)])
+            headers = [("ETag", '"1"'), ("Last-Modified", DATE)]
+            if data and self.headers.get("Range") == "bytes=0-0":
+                return self.respond(206, data[:1], [*headers, ("Content-Range", f"bytes 0-0/{len(data)}")])
+            return self.respond(404 if data is None else 200, data or b"", headers)
         prefix, listed = query.get("prefix", ""), ""
         for name, data in sorted(entries.items()):
             if not name.startswith(prefix) or ("delimiter" in query and "/" in name[len(prefix) :]):

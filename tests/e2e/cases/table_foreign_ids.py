@@ -130,7 +130,7 @@ def a_table_that_is_switched_on_after_a_restore_waits_at_a_foreign_id(cx):
 def a_restore_leaves_off_the_table_whose_json_schema_is_missing(cx):
     backups = saved_and_lost(cx, lambda _: b'{"count":1}', {"chronik.table": "append", "chronik.table.interval.ms": "50"})
     [line] = backups("restore", "orders", code=commands.INCOMPLETE)["lacks"]
-    assert "the table of topic `orders`" in line and "lacks the JSON Schema" in line, line
+    assert "the table of topic `orders`" in line and "lacks the schemas" in line, line
     assert "chronik.table" not in commands.document(cx, "topic", "describe", "orders")[0]["configs"]
     Registry(cx.broker).register("orders-value", COUNTS, schemaType="JSON")
     backups("restore", "orders", "--prefix", "copy.")

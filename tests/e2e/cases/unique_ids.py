@@ -108,12 +108,12 @@ def a_restored_topic_gets_no_table_from_the_schemas_of_another_cluster(cx):
     backups("create")
     destroy(cx, [node])
     node.start()
-    assert "which this restore leaves out" in " ".join(backups.run("restore", "same", "--dry-run").error.split())
+    assert "which this restore leaves out" in " ".join(backups.run("restore", "same", "--dry-run", code=commands.INCOMPLETE).error.split())
     for name in "same", "users":
         Registry(node).register(f"{name}-value", avro(name, "a"))
     backups("restore", "same")
     assert "name other schemas in this cluster" in backups.run("restore", "other", code=commands.INCOMPLETE).out
-    equal(["chronik.table" in commands.run(cx, "topic", "describe", name).out for name in ("same", "other")], [True, False])
+    equal([config_values(cx, "topic", name).get("chronik.table") == "append" for name in ("same", "other")], [True, False])
 
 
 @case(fresh=True, only_chronik=True, timeout_s=200)

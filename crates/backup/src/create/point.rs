@@ -54,6 +54,14 @@ pub(super) async fn take(
     let point_ms = now_ms();
     // A topic that is deleted meanwhile makes this start again.
     let (contents, lacks, exact) = patiently(cluster, async || contents(create, cluster).await).await?;
+    if !options.skip.contains(&Part::Settings) {
+        for id in configs::stopped_nodes(&patiently(cluster, async || Ok(cluster.metadata(Topics::All).await?)).await?)
+        {
+            observer.remark(&format!(
+                "warning: node {id} is down, so the backup lacks any dynamic configs that were set for it alone"
+            ));
+        }
+    }
     let mut skipped = BTreeSet::from_iter(options.skip.iter().map(|part| part.name().to_owned()));
     let lacks_registry = !options.skip.contains(&Part::Schemas) && !contents.topics.iter().any(schemas::is_registry);
     if lacks_registry && patiently(cluster, async || schemas::is_hidden(cluster).await).await? {

@@ -100,9 +100,10 @@ impl Definitions {
         for part in Part::ALL.into_iter().filter(|part| !context.options.skip.contains(part)) {
             let result = match part {
                 Part::Groups | Part::Schemas | Part::Links | Part::Tables => Ok(()),
-                Part::Settings => configs::read_settings(cluster, Some(&mut new.lacks))
-                    .await
-                    .map(|settings| contents.settings = settings),
+                Part::Settings => configs::read_settings(cluster, Some(&mut new.lacks)).await.map(|settings| {
+                    contents.settings = settings;
+                    configs::keep_stopped_nodes(&mut contents.settings, &stored.settings, &point.metadata);
+                }),
                 Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
                 Part::Acls => Box::pin(protection::save(cluster, contents, stored.acl_mode)).await,
                 Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Error::from),

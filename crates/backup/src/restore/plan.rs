@@ -11,7 +11,7 @@ use chronik_state::backup::journal::Head;
 use chronik_state::backup::{RESTORE_CONFIG, restored_group_offset};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_tier::backup::{Contents, Manifest, Repository, Topic};
-use chronik_units::text::listed;
+use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
@@ -100,12 +100,22 @@ pub(super) async fn make(
     if options.backup.is_none() {
         let lacks = Box::pin(others::left_out(&manifest, options, repository, observer)).await?;
         manifest.summary.lacks.extend(lacks);
+    } else if options.transfer.topics.is_empty() && !manifest.summary.selection.is_empty() {
+        // The operator has chosen this backup, perhaps only because it is the newest.
+        for line in Box::pin(others::left_out(&manifest, options, repository, observer)).await.unwrap_or_default() {
+            observer.remark(&harmless(&format!(
+                "warning: this backup is of some topics, so the restore leaves out {line}"
+            )));
+        }
     }
     let saved_acls = Box::pin(skipped::check(&mut manifest, options, repository, observer)).await?;
     let label = label.unwrap_or_else(|| format!("--backup {}", manifest.summary.id));
     let mut names: BTreeMap<_, _> =
         manifest.contents.topics.iter().map(|topic| (topic.id.clone(), topic.name.clone())).collect();
     let maker = Box::pin(Maker::of(&manifest.summary, options, cluster, repository)).await?;
+    if asked.backup.is_some() && asked.is_whole() && !has_until && maker != Maker::ThisCluster {
+        Box::pin(warnings::of_later_journal(repository, &manifest.summary, observer)).await;
+    }
     let (mut manifest, foreign_ids) =
         reduce(manifest, (&label, &tail, maker), options, cluster, repository, observer).await?;
     let renamed =
@@ -300,8 +310,8 @@ async fn reduce(
         let restores_registry = contents.topics.iter().any(|topic| topic.name == SCHEMAS_TOPIC);
         if let Some(saved) = registry.as_ref().filter(|_| !restores_registry) {
             let guarded =
-                schema_ids::guard_json_tables(cluster, has_live, repository, (saved, tail), &mut contents.topics);
-            if let Some(line) = Box::pin(guarded).await? {
+                schema_ids::guard_untyped_tables(cluster, has_live, repository, (saved, tail), &mut contents.topics);
+            if let Some(line) = Box::pin(guarded).await {
                 compared.lacks.push(line);
                 compared.foreign_ids.forget_tables(&contents.topics);
             }

@@ -146,48 +146,47 @@ pub(super) fn guard_former_mirrors(findings: &mut Findings, contents: &Contents,
     }
 }
 
-/// Switches off the tables whose JSON Schema this cluster lacks, and returns a line for them. JSON without an id would become text,
-/// and no bad row would show that.
-pub(super) async fn guard_json_tables(
+/// Switches off the tables whose schemas this cluster lacks, and returns a line for them. Their rows would be bad for good, and JSON
+/// without an id would become text. The other checks report a registry that cannot be read.
+pub(super) async fn guard_untyped_tables(
     cluster: &Cluster,
     has_registry: bool,
     repository: &Repository,
     (saved, tail): (&Topic, &Tail),
     topics: &mut [Topic],
-) -> Result<Option<String>, Error> {
-    if topics.iter().all(|topic| table(topic).is_none()) {
-        return Ok(None);
-    }
-    let saved = read_saved(repository, saved, tail).await?;
+) -> Option<String> {
+    topics.iter().find_map(table)?;
+    let read = async {
+        let saved = read_saved(repository, saved, tail).await.ok()?;
+        cluster.restart_deadline();
+        Some((saved, if has_registry { read_live(cluster).await.ok()? } else { Versions::default() }))
+    };
+    let read = read.await;
     cluster.restart_deadline();
-    let (saved, mut names) = (saved.json_subjects(), Vec::new());
-    let has_subject = |topic: &Topic, name: &str, all: &BTreeSet<&str>| {
+    let ((saved, live), mut names) = (read?, Vec::new());
+    let (saved_subjects, live_subjects, live_ids) = (saved.live_subjects(), live.live_subjects(), live.id_set());
+    for topic in topics.iter_mut().filter(|topic| table(topic).is_some()) {
         let listed = subjects(topic.configs.get(SUBJECTS_CONFIG).map_or("", String::as_str));
-        all.contains(&*format!("{name}-value"))
-            || listed.into_iter().any(|subject| all.contains(subject.trim_start_matches(":.:")))
-    };
-    let is_typed = |topic: &Topic| table(topic).is_some() && has_subject(topic, old_name(topic), &saved);
-    let live = match has_registry && topics.iter().any(is_typed) {
-        true => read_live(cluster).await,
-        false => Ok(Versions::default()),
-    };
-    cluster.restart_deadline();
-    // The other checks report a registry that cannot be read.
-    let Ok(live) = live else { return Ok(None) };
-    let live = live.json_subjects();
-    for topic in topics.iter_mut().filter(|topic| is_typed(topic)) {
-        if !has_subject(topic, old_name(topic), &live) && !has_subject(topic, &topic.name, &live) {
+        let listed = listed.map(|subject| subject.trim_start_matches(":.:").to_owned());
+        let own = Vec::from_iter([format!("{}-value", old_name(topic))].into_iter().chain(listed));
+        let Some(needed) = own.iter().find_map(|subject| saved_subjects.get(subject.as_str())) else { continue };
+        let has_json = |subject: &str| live_subjects.get(subject).is_some_and(|found| found.is_json);
+        let is_typed = match needed.is_json {
+            true => own.iter().any(|subject| has_json(subject)) || has_json(&format!("{}-value", topic.name)),
+            false => !needed.ids.is_disjoint(&live_ids),
+        };
+        if !is_typed {
             topic.configs.remove(TABLE_CONFIG);
             names.push(topic.name.as_str());
         }
     }
-    Ok((!names.is_empty()).then(|| {
+    (!names.is_empty()).then(|| {
         format!(
-            "the table of {}, because this cluster lacks the JSON Schema that gives its columns. Restore with --include schemas, \
-             or register the schema as TOPIC-value, and set {TABLE_CONFIG} again",
+            "the table of {}, because this cluster lacks the schemas that give its columns. Restore {SCHEMAS_TOPIC} or import them, \
+             and set {TABLE_CONFIG} again",
             listed("topic", &names)
         )
-    }))
+    })
 }
 
 fn suspects<'a>(topics: impl Iterator<Item = &'a Topic>) -> BTreeMap<String, Suspect> {

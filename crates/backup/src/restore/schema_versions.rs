@@ -31,6 +31,13 @@ struct Schema {
     is_deleted: bool,
 }
 
+#[derive(Default)]
+pub(super) struct LiveSubject {
+    pub(super) ids: BTreeSet<i64>,
+    /// A version is a JSON Schema, which also types values without an id.
+    pub(super) is_json: bool,
+}
+
 /// The ids of a registry with their meanings: all, and by the topic that their subjects name.
 pub(super) struct Meanings<'a> {
     all: BTreeSet<(i64, u64)>,
@@ -99,10 +106,15 @@ impl Versions {
         self.by_key.values().map(|schema| (schema.subject.as_str(), schema.id))
     }
 
-    /// Returns the subjects with a JSON Schema that is not deleted.
-    pub(super) fn json_subjects(&self) -> BTreeSet<&str> {
-        let live = self.by_key.values().filter(|schema| schema.is_json && !schema.is_deleted);
-        live.map(|schema| schema.subject.as_str()).collect()
+    /// Returns the subjects that have a version which is not deleted.
+    pub(super) fn live_subjects(&self) -> BTreeMap<&str, LiveSubject> {
+        let mut subjects = BTreeMap::<&str, LiveSubject>::new();
+        for schema in self.by_key.values().filter(|schema| !schema.is_deleted) {
+            let subject = subjects.entry(&schema.subject).or_default();
+            subject.ids.insert(schema.id);
+            subject.is_json |= schema.is_json;
+        }
+        subjects
     }
 
     pub(super) fn id_set(&self) -> BTreeSet<i64> {

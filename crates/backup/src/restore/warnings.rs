@@ -4,14 +4,29 @@ use std::collections::BTreeSet;
 
 use chronik_client::Metadata;
 use chronik_operations::configs::GROUP;
-use chronik_tier::backup::{Contents, Group, Summary, Topic};
+use chronik_tier::backup::{Contents, Group, Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
+use chronik_units::time::rfc3339;
 
 use super::tail::Tail;
+use crate::chain::Chain;
 use crate::options::{Part, RestoreOptions};
 use crate::point::parse_id;
 use crate::progress::Observer;
 use crate::schemas;
+
+/// Names the journal of a cluster that has gone on after the backup which an operator has chosen.
+pub(super) async fn of_later_journal(repository: &Repository, backup: &Summary, observer: &dyn Observer) {
+    let Ok((_, last)) = Chain::new(repository).last_readable().await else { return };
+    let head = &last.entry.head;
+    if head.cluster_id == backup.cluster_id && head.time_ms > backup.point_ms {
+        observer.remark(&format!(
+            "warning: the journal of this backup's cluster goes on until {}, and the restore lacks the records and revocations of that \
+             time. Without --backup it takes the journal",
+            rfc3339(head.time_ms)
+        ));
+    }
+}
 
 pub(super) fn of_other_clients(options: &RestoreOptions, contents: &Contents, observer: &dyn Observer) {
     let parts = [

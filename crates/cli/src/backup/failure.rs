@@ -72,7 +72,7 @@ impl From<Error> for Failure {
                 let source = restore.split_once(' ').map_or(&*restore, |(_, source)| source);
                 let fix = format!(
                     "repeat the command of that restore with the same topics and options, and choose its source with {}\n\
-                     or delete its topics and begin again, as you must if `backup list` shows that this source has expired",
+                     or delete its topics and begin again, as you must if `backup list` shows that this source has expired. Its users and ACLs stay",
                     escaped(source.split(" #").next().unwrap_or(source))
                 );
                 failed(Exit::Refused, &fix)

@@ -77,14 +77,14 @@ pub(super) async fn run(worker: Rc<Worker>) {
     }
 }
 
-/// Returns whether the copy has failed, and the store has answered no read of this node meanwhile.
+/// Returns whether the copy has failed, and the store has answered no read of this node meanwhile. A missing object is an answer.
 async fn copy_and_end(worker: &Worker, log: LogId) -> bool {
     let Some(partition) = worker.manager.partitions.partition(log) else { return false };
     let Some(leader_epoch) = partition.awaits_store_in() else { return false };
     let successes = worker.tier.cache.successes.value();
     let copied = copy(worker, &partition, leader_epoch).await;
     let is_outage = copied.is_err() && worker.tier.cache.successes.value() == successes;
-    let lossy = partition.tiered().filter(|tiered| copied.is_err() && knows_of_loss(worker, &partition, tiered));
+    let lossy = partition.tiered().filter(|_| copied.is_err() && worker.checks.has_suspect(log));
     let copied = match &lossy {
         // The leader may have the next records. Otherwise its answer leads back here, before the follower drops its log.
         Some(_) if !partition.is_behind_leaders_disk() => Ok(Copied::All),
@@ -99,13 +99,6 @@ async fn copy_and_end(worker: &Worker, log: LogId) -> bool {
         Ok(Copied::All) | Err(Unavailable) => end(&partition, leader_epoch, copied.is_err()),
     }
     is_outage && lossy.is_none()
-}
-
-/// Returns whether the store has lost the next records of a follower, or some that it has.
-fn knows_of_loss(worker: &Worker, partition: &Partition, tiered: &Tiered) -> bool {
-    let next = tiered.log.segments_from(partition.log.log_end_offset()).next();
-    next.is_some_and(|next| worker.tier.cache.is_lost(partition.id, next.id))
-        || worker.checks.last_copy_from(partition.id).is_some()
 }
 
 fn end(partition: &Arc<Partition>, leader_epoch: LeaderEpoch, has_failed: bool) {

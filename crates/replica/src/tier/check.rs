@@ -65,6 +65,15 @@ impl Checks {
         self.pending.borrow().get(&log)?.last_copy_from()
     }
 
+    /// Returns whether a node has missed a record of the partition, or a check has.
+    pub(super) fn has_suspect(&self, log: LogId) -> bool {
+        self.pending.borrow().get(&log).is_some_and(PendingChecks::has_missed_record)
+    }
+
+    fn missed_offset(&self, log: LogId, segment: &TieredSegment) -> Option<Offset> {
+        self.pending.borrow().get(&log)?.missed_offset(segment)
+    }
+
     fn change(&self, log: LogId, change: impl FnOnce(&mut PendingChecks)) {
         change(self.pending.borrow_mut().entry(log).or_default());
     }
@@ -126,7 +135,8 @@ pub(super) async fn has_last_copy(worker: &Worker, partition: &Arc<Partition>, t
     let known = worker.checks.last_copy_from(partition.id);
     // The follower reads the other segments only once its known loss has ended.
     checks.sort_by_key(|check| Some(check.offset) != known);
-    for wanted in checks {
+    for mut wanted in checks {
+        wanted.missed_offset = worker.checks.missed_offset(partition.id, &wanted.segment);
         let check = Check { partition: Arc::clone(partition), tiered: Arc::clone(tiered), wanted };
         match check.run_and_note(worker).await {
             Ok(false) => {}
@@ -211,7 +221,10 @@ impl Check {
             });
         });
         update_board(worker, log);
-        if let Finding::Lost(lost) = finding {
+        // The status has one error for a partition, and a last copy comes first.
+        if let Finding::Lost(lost) = finding
+            && (self.last_copy_from(lost).is_some() || worker.checks.last_copy_from(log).is_none())
+        {
             worker.tier.board.note(log, TierWork::Check, Some(&lost.cause));
         }
     }
@@ -222,12 +235,16 @@ impl Check {
 
     async fn run(&self, worker: &Worker) -> Result<Finding, TierError> {
         let Some(first) = self.look(worker).await?.filter(|_| self.is_live()) else { return Ok(Finding::Intact) };
+        // The rule that has archived an object would take its next upload too.
+        if first.cause.is_archived() {
+            return Ok(Finding::Lost(first));
+        }
         // A store without this cluster's `owner` may be a wrong one, or not mounted.
         claim(worker, worker.manager.metadata.image().tier()).await?;
         let (end_offset, loss) = (first.offsets.end, first.cause.to_string());
         let lost = match self.wanted.is_local || self.last_copy_from(&first).is_some() {
             false => Some((first, TierError::PartialCopy.to_string())),
-            true => match self.upload(worker).await {
+            true => match self.upload(worker, first.offsets.start).await {
                 Ok(()) => self.look(worker).await?.map(|rest| (rest, TierError::PartialCopy.to_string())),
                 Err(reason) => Some((self.look(worker).await?.unwrap_or(first), reason)),
             },
@@ -245,17 +262,23 @@ impl Check {
     }
 
     /// Writes the lost parts again. Where that is not enough, as without the index, it replaces the whole segment.
-    async fn upload(&self, worker: &Worker) -> Result<(), String> {
+    async fn upload(&self, worker: &Worker, mut lost_from: Offset) -> Result<(), String> {
         if !self.partition.settings().tier.is_some_and(|settings| settings.uploads) {
             return Err("remote.log.copy.disable is true".to_owned());
         }
         let SegmentCheck { segment, start_offset, .. } = self.wanted;
-        let (log, directory) = (Arc::clone(&self.partition.log), self.tiered.directory.to_string());
-        let parts =
-            PartsUpload { log, directory, segment, start_offset, now_ms: now_ms(), budget: Arc::clone(&worker.budget) };
-        worker.uploader.run(|store| async move { parts.run(&store).await }).await.map_err(|error| error.to_string())?;
-        if self.look(worker).await.map_err(|error| error.to_string())?.is_none() {
-            return Ok(());
+        loop {
+            let (log, directory) = (Arc::clone(&self.partition.log), self.tiered.directory.to_string());
+            let budget = Arc::clone(&worker.budget);
+            let parts = PartsUpload { log, directory, segment, start_offset, lost_from, now_ms: now_ms(), budget };
+            let uploaded = worker.uploader.run(|store| async move { parts.run(&store).await }).await;
+            uploaded.map_err(|error| error.to_string())?;
+            match self.look(worker).await.map_err(|error| error.to_string())? {
+                None => return Ok(()),
+                // The check began with a record that a node had missed.
+                Some(earlier) if earlier.offsets.start < lost_from => lost_from = earlier.offsets.start,
+                Some(_) => break,
+            }
         }
         for _ in 0..UPLOADS_MAX {
             self.replace(worker).await?;

@@ -78,9 +78,7 @@ async fn missed_offset(worker: &Worker, tiered: &Tiered, segment: &TieredSegment
     if looks_whole(&worker.store, &tiered.directory, segment).await? {
         return Ok(None);
     }
-    // A segment that was uploaded again may lack only deleted records.
-    match check(&worker.store, &tiered.directory, tiered.log.whole_check(segment), &worker.budget).await {
-        Err(error) if error.is_archived() => Ok(Some(segment.end_offset - 1)),
-        checked => Ok(checked?.map(|loss| loss.offset)),
-    }
+    // Only the index tells which parts a segment has after a further upload.
+    let loss = check(&worker.store, &tiered.directory, tiered.log.whole_check(segment), &worker.budget).await?;
+    Ok(loss.map(|loss| loss.offset))
 }

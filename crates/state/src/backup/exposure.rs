@@ -164,7 +164,9 @@ impl<'a> Comparison<'a> {
         let is_orphan = (self.is_own || self.is_successor)
             && topic.name != topic.saved_name
             && topic.namesake != Namesake::Original;
-        (is_orphan && Readers::of(&self.originals.acls, topic.saved_name).has_acls)
+        // In a closed cluster, a name without ACLs may have lost its last reader.
+        let is_closed = self.is_own && self.originals.mode == AclMode::Closed;
+        (is_orphan && (is_closed || Readers::of(&self.originals.acls, topic.saved_name).has_acls))
             .then_some(RestoredTopic { namesake: Namesake::Original, ..*topic })
     }
 

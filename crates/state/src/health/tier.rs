@@ -5,6 +5,7 @@ use alloc::string::String;
 
 use super::problems::{EXAMPLES_MAX, bytes_text, time_text};
 use super::{Examination, Problem, Severity};
+use crate::tier::MAY_HAVE_LAST_COPY;
 use crate::tier::copies::COPY_HAS_RUN;
 
 /// A shorter wait for an upload is ordinary work.
@@ -27,7 +28,9 @@ impl Examination {
         if *status != TierStatus::default() {
             let known = self.tiered.entry(format!("{topic}-{partition}")).or_default();
             (known.lag_bytes, known.lag_ms) = (known.lag_bytes.max(status.lag_bytes), known.lag_ms.max(status.lag_ms));
-            known.error = known.error.take().or_else(|| status.error.clone());
+            // The other replicas advise giving up records that this one can still save.
+            let of_last_copy = status.error.clone().filter(|error| error.contains(MAY_HAVE_LAST_COPY));
+            known.error = of_last_copy.or(known.error.take()).or_else(|| status.error.clone());
         }
     }
 

@@ -147,7 +147,9 @@ impl Controller {
             && !waiting.contains_key(SCHEMAS_TOPIC);
         let has_foreign_ids = |topic: &SourceTopic| {
             !topic.is_internal
-                && (is_replaced || registry.is_some_and(|registry| image.has_third_registry(topic, registry)))
+                && (is_replaced
+                    || crate::table::has_foreign_ids_mark(&topic.own)
+                    || registry.is_some_and(|registry| image.has_third_registry(topic, registry)))
         };
         let records = if is_replaced { image.distrust_ids_of(&source.cluster_id) } else { Vec::new() };
         if !records.is_empty() {

@@ -19,7 +19,7 @@ pub type LastCopies = BTreeMap<(LogId, BrokerId), Offset>;
 
 /// The offset in the report of a replica that knows of a loss, and has none of its records.
 pub const KEEPS_NOTHING: Offset = Offset::MAX;
-/// The offset of a stopped replica, which may have any of them.
+/// The offset of a stopped or returning replica, which may have any of them.
 pub const MAY_KEEP_ANY: Offset = -1;
 
 /// How well a replica can lead its partition, in ascending order.
@@ -103,16 +103,24 @@ impl Conditions {
         self.last_copies.extend(logs.map(|(log, offset)| ((log, id), offset)));
     }
 
-    /// Returns the last copies that running nodes report, and the stopped replicas of each partition with a known loss.
+    /// Returns the reported last copies. In a partition with a known loss, it adds the replicas that cannot have checked their logs.
     pub fn last_copies(&self, image: &Image) -> LastCopies {
         let mut copies = LastCopies::new();
         let runs = |id: BrokerId| image.broker(id).is_some_and(|node| !node.fenced);
         let has_directory = |id: BrokerId| image.broker(id).is_some_and(|node| node.raft_id().is_some());
-        for (&(log, id), &from) in self.last_copies.iter().filter(|((_, id), _)| runs(*id)) {
+        for (&(log, id), &from) in &self.last_copies {
             let Some(partition) = image.partition(log.topic, log.partition) else { continue };
-            let stopped = partition.original().filter(|id| !runs(*id) && has_directory(*id));
-            copies.extend(stopped.map(|id| ((log, id), MAY_KEEP_ANY)));
-            copies.extend((from != KEEPS_NOTHING).then_some(((log, id), from)));
+            // A stopped node may have been the only one to know of the loss.
+            let is_kept =
+                from != KEEPS_NOTHING && image.tier().log(log).is_none_or(|tiered| tiered.start_offset() <= from);
+            if runs(id) || (is_kept && has_directory(id) && partition.replicas.contains(&id)) {
+                let has_checked = |id: BrokerId| {
+                    runs(id) && (partition.in_sync.contains(&id) || self.last_copies.contains_key(&(log, id)))
+                };
+                let unchecked = partition.original().filter(|id| !has_checked(*id) && has_directory(*id));
+                copies.extend(unchecked.map(|id| ((log, id), MAY_KEEP_ANY)));
+                copies.extend((runs(id) && from != KEEPS_NOTHING).then_some(((log, id), from)));
+            }
         }
         copies
     }

@@ -125,7 +125,9 @@ impl Partition {
     pub(super) fn dropped_last_copy(&self, log: LogId, target: &[BrokerId], copies: &LastCopies) -> Option<BrokerId> {
         let has_new_node = target.iter().any(|id| !self.replicas.contains(id) || self.adding().contains(id));
         let from = |id: &BrokerId| copies.get(&(log, *id)).copied();
-        let kept = target.iter().chain(has_new_node.then_some(&self.leader)).filter_map(from);
+        // A replica that lags may end before the records of another.
+        let staying = target.iter().filter(|id| self.in_sync.contains(id));
+        let kept = staying.chain(has_new_node.then_some(&self.leader)).filter_map(from);
         let kept_from = kept.filter(|from| *from != MAY_KEEP_ANY).min();
         let is_dropped = |id: &&BrokerId| from(id).is_some_and(|own| kept_from.is_none_or(|kept| own < kept));
         self.replicas.iter().filter(|id| !target.contains(id)).find(is_dropped).copied()

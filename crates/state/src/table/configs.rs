@@ -20,7 +20,7 @@ pub const KEY_SCOPE_CONFIG: &str = "chronik.table.key.scope";
 /// The subjects whose schemas a table uses besides those of its topic.
 pub const SUBJECTS_CONFIG: &str = "chronik.table.subjects";
 /// An entry of [`SUBJECTS_CONFIG`] by which a restore notes that the IDs in the records name other schemas in this cluster.
-/// Links and backups copy it with the topic, and earlier versions take it for a subject without schemas.
+/// Backups keep it, a link notes it in the mirror, and earlier versions take it for a subject without schemas.
 pub const FOREIGN_IDS_MARK: &str = "(foreign-ids)";
 /// A writer of level 11 would ignore them, and write other rows.
 pub(crate) const LEVEL_12_CONFIGS: [&str; 2] = [KEY_SCOPE_CONFIG, SUBJECTS_CONFIG];

@@ -8,6 +8,8 @@ use super::{LocalLog, SegmentId, Span, TieredLog, TieredSegment};
 use crate::ids::{Offset, TimestampMs};
 use crate::rule::{Rule, upheld};
 
+/// The words by which the status knows the error of a replica that keeps lost records.
+pub const MAY_HAVE_LAST_COPY: &str = "may have the last copy";
 /// The pause before a replica checks a lost segment again.
 pub const RECHECK_MS: i64 = 15_000;
 /// That pause doubles up to so many times while the replica fails to upload the segment, because each attempt reads all of it.
@@ -132,6 +134,16 @@ impl PendingChecks {
     /// Returns the offset from which the replica keeps records that the store has lost.
     pub fn last_copy_from(&self) -> Option<Offset> {
         self.suspects.values().find_map(|suspect| suspect.last_copy_from)
+    }
+
+    /// Returns whether a node has missed a record that no check has found since.
+    pub fn has_missed_record(&self) -> bool {
+        self.suspects.values().any(|suspect| suspect.missed_offset.is_some())
+    }
+
+    /// Returns that record of a segment.
+    pub fn missed_offset(&self, segment: &TieredSegment) -> Option<Offset> {
+        self.suspects.get(&segment.end_offset)?.missed_offset
     }
 
     /// Returns whether no result waits for its deletion, and no suspect for a retry.

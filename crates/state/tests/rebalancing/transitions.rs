@@ -165,9 +165,9 @@ fn a_stopped_replica_may_have_what_the_store_has_lost() {
     let log = cluster.image().partitions().next().unwrap().0;
     let topic = cluster.image().topic_by_id(log.topic).unwrap().name.clone();
     let controller = Controller::new(Default::default(), cluster.image().clone());
-    let is_refused = |reporter, target: &[i32]| {
+    let is_refused = |reporter, from, target: &[i32]| {
         let mut conditions = Conditions::default();
-        conditions.note_last_copies(reporter, [(log, KEEPS_NOTHING)].into_iter());
+        conditions.note_last_copies(reporter, [(log, from)].into_iter());
         let (copies, damaged) = (conditions.last_copies(controller.image()), DamagedReplicas::new());
         let wanted =
             Reassignment { topic: topic.clone(), partition: 0, replicas: Some(target.into()), may_change_count: true };
@@ -175,9 +175,10 @@ fn a_stopped_replica_may_have_what_the_store_has_lost() {
         let replaced = controller.change_members_by_logs(&replace, None, &[], &LogEnds::new(), &damaged, &copies);
         [controller.reassign_by_damage(&[wanted], &damaged, &copies).reply[0].is_err(), replaced.reply.is_err()]
     };
-    assert_eq!(is_refused(1, &[1, 2]), [true, true]);
-    assert_eq!(is_refused(1, &[2, 3]), [false, true]);
-    assert_eq!(is_refused(3, &[1, 2]), [false, false], "the running nodes know of no loss");
+    assert_eq!(is_refused(1, KEEPS_NOTHING, &[1, 2]), [true, true]);
+    assert_eq!(is_refused(1, KEEPS_NOTHING, &[2, 3]), [false, true]);
+    assert_eq!(is_refused(3, KEEPS_NOTHING, &[1, 2]), [false, false], "the running nodes know of no loss");
+    assert_eq!(is_refused(3, 0, &[1, 2]), [true, true], "it has reported its copy before it stopped");
 }
 
 #[test]

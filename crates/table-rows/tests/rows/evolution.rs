@@ -723,7 +723,79 @@ fn a_json_property_that_a_version_has_dropped_keeps_filling_its_column() {
         table.send_bytes(value.to_string());
     }
     assert_eq!(table.values(), json!([value, value, value]));
-    let mut rebuilt = Table::of(Format::Json, &[version(",'coupon':{'type':'string'}"), version("")]);
-    rebuilt.send_bytes(value.to_string());
-    assert_eq!(rebuilt.columns(), "items [(n long)]");
+    for (mapping, is_kept) in [(table.writer.mapping().successor(), true), (Mapping::default(), false)] {
+        let mut next = Table::of(Format::Json, &[version(",'coupon':{'type':'string'}"), version("")]);
+        next.writer = RowWriter::new(mapping, APPEND);
+        next.send_bytes(value.to_string());
+        assert_eq!(
+            next.columns(),
+            if is_kept { "items [(n long, coupon string)], coupon string" } else { "items [(n long)]" }
+        );
+    }
+}
+
+#[test]
+fn a_property_that_earlier_rows_have_only_as_text_is_counted() {
+    let schema = |names: &[&str]| {
+        let properties = Vec::from_iter(names.iter().map(|name| format!("'{name}':{{'type':'integer'}}")));
+        format!("{{'type':'object','properties':{{{}}}}}", properties.join(","))
+    };
+    for (first, second, splits) in [(&["a"][..], &["a", "b"][..], 1), (&["a"], &["a", "c"], 0), (&[], &["a", "b"], 2)] {
+        let mut table = Table::of(Format::Json, &Vec::from_iter((!first.is_empty()).then(|| schema(first))));
+        table.send_bytes(r#"{"a":1,"b":2}"#);
+        table.register(Format::Json, &schema(second));
+        table.commit();
+        table.send_bytes(r#"{"a":1}"#);
+        assert_eq!(table.writer.mapping().split_columns(), splits, "{first:?}, {second:?}");
+    }
+}
+
+#[test]
+fn a_split_is_counted_in_any_order_of_the_records() {
+    let record = |namespace: &str| {
+        format!("{{'type':'record','name':'{namespace}.Paid','fields':[{{'name':'n','type':'int'}}]}}")
+    };
+    let message = |field: &str| format!("syntax = 'proto3'; message M {{ {field} = 1; }}");
+    let paid = |namespace: &str| avro(&format!("e: ['string',{}]", record(namespace)));
+    for (format, versions, values) in [
+        (Format::Avro, [avro("a: 'int'"), avro("b: 'double','aliases':['a']")], [json!({"a": 1}), json!({"b": 1})]),
+        (
+            Format::Avro,
+            [avro("a: ['int','string']"), avro("a: ['long','string']")],
+            [json!({"a": {"int": 1}}), json!({"a": {"long": 1}})],
+        ),
+        (
+            Format::Avro,
+            [paid("x"), paid("y")],
+            [json!({"e": {"x.Paid": {"n": 1}}}), json!({"e": {"y.Paid": {"n": 1}}})],
+        ),
+        (
+            Format::Protobuf,
+            [message("int32 cents"), message("uint64 amount")],
+            [json!({"cents": 1}), json!({"amount": 1})],
+        ),
+    ] {
+        for order in [[0, 1], [1, 0]] {
+            let mut table = Table::of(format, &versions);
+            table.registry.is_one_subject = true;
+            for index in order {
+                table.send(index as i32 + 1, values[index].clone());
+                table.commit();
+            }
+            assert_eq!(table.writer.mapping().split_columns(), 1, "{versions:?}, {order:?}");
+        }
+    }
+}
+
+#[test]
+fn a_deleted_version_between_two_compared_ones_keeps_their_rename() {
+    let schemas = ["string email = 1;", "string email = 1; string city = 2;", "string mail = 1;"]
+        .map(|fields| format!("syntax = 'proto3'; message User {{ {fields} }}"));
+    let mut table = Table::of(Format::Protobuf, &schemas);
+    (table.registry.is_one_subject, table.registry.uncompared) = (true, vec![2]);
+    for (id, value) in [(1, json!({"email": "a"})), (2, json!({"email": "b"})), (3, json!({"mail": "c"}))] {
+        table.send(id, value);
+        table.commit();
+    }
+    assert_eq!((table.columns(), table.writer.mapping().split_columns()), ("mail string, city string".to_owned(), 0));
 }

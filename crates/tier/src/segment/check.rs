@@ -1,6 +1,6 @@
 //! Looks for the records of a segment in the store, before a replica deletes its own copy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use chronik_state::ids::Offset;
@@ -9,7 +9,7 @@ use chronik_state::tier::{SegmentCheck, TieredSegment};
 use super::{ChunkEntry, TierError, UploadBudget, names, read_chunk, read_index};
 use crate::{ErrorKind, Object, Store, StoreError};
 
-/// A record that the store lacks.
+/// A record that the store lacks, or has archived.
 pub struct Loss {
     pub offset: Offset,
     /// The records that are lost with it.
@@ -27,17 +27,24 @@ pub async fn check(
     SegmentCheck { segment, offset, start_offset, missed_offset, .. }: SegmentCheck,
     budget: &UploadBudget,
 ) -> Result<Option<Loss>, TierError> {
-    let found = |loss: Loss| if loss.cause.is_loss() { Ok(Some(loss)) } else { Err(loss.cause) };
+    let found =
+        |loss: Loss| if loss.cause.is_loss() || loss.cause.is_archived() { Ok(Some(loss)) } else { Err(loss.cause) };
+    let whole = |cause| Loss {
+        offset: missed_offset.unwrap_or(offset),
+        offsets: segment.id.base_offset..segment.end_offset,
+        cause,
+    };
     let index = match read_index(store, partition, &segment).await {
         Ok(index) => index,
-        Err(cause) => {
-            let offsets = segment.id.base_offset..segment.end_offset;
-            return found(Loss { offset: missed_offset.unwrap_or(offset), offsets, cause });
-        }
+        Err(cause) => return found(whole(cause)),
     };
     let directory = names::segment(partition, segment.id);
     let objects = store.list(&directory).await?;
-    probe(store, &objects).await?;
+    // The parts of an earlier upload may be left.
+    let named = BTreeSet::from_iter(index.chunks_from(offset).iter().map(|entry| names::part(&directory, entry.part)));
+    if let Err(cause) = probe(store, objects.iter().filter(|object| named.contains(&object.key))).await {
+        return found(whole(cause.into()));
+    }
     let sizes = BTreeMap::from_iter(objects.into_iter().map(|it| (it.key, it.size_bytes)));
     let missed = missed_offset.and_then(|missed| index.chunks_from(missed.max(start_offset)).first());
     for entry in missed.into_iter().chain(index.chunks_from(offset).iter().filter(|entry| Some(*entry) != missed)) {
@@ -64,27 +71,25 @@ pub async fn check(
     Ok(None)
 }
 
-/// Returns whether the listing of a segment has its index and enough bytes for its records, and its parts are not archived.
+/// Returns whether a segment has its index and only the parts of its first upload, with enough bytes, and these are not archived.
 pub async fn looks_whole(store: &Store, partition: &str, segment: &TieredSegment) -> Result<bool, StoreError> {
     let directory = names::segment(partition, segment.id);
     let objects = store.list(&directory).await?;
-    let part_bytes: u64 = parts(&objects).map(|part| part.size_bytes).sum();
-    let is_listed = part_bytes >= segment.bytes && objects.iter().any(|it| it.key == names::index(&directory));
-    Ok(is_listed && !probe(store, &objects).await.is_err_and(|error| error.is_archived()))
+    let parts = Vec::from_iter(objects.iter().filter(|object| object.key.ends_with(".part")));
+    let is_first_upload = parts.iter().zip(0..).all(|(part, number)| part.key == names::part(&directory, number));
+    let is_listed = is_first_upload
+        && parts.iter().map(|part| part.size_bytes).sum::<u64>() >= segment.bytes
+        && objects.iter().any(|object| object.key == names::index(&directory));
+    Ok(is_listed && !probe(store, parts.into_iter()).await.is_err_and(|error| error.is_archived()))
 }
 
 /// A bucket lists an archived object like any other. Its rules go by age and a minimum size, so they take the largest part first.
-async fn probe(store: &Store, objects: &[Object]) -> Result<(), StoreError> {
-    let largest =
-        parts(objects).max_by_key(|part| part.size_bytes).filter(|it| it.size_bytes > 0 && !store.is_directory());
+async fn probe(store: &Store, parts: impl Iterator<Item = &Object>) -> Result<(), StoreError> {
+    let largest = parts.max_by_key(|part| part.size_bytes).filter(|part| part.size_bytes > 0 && !store.is_directory());
     let Some(largest) = largest else { return Ok(()) };
     match store.read_range(&largest.key, 0..1).await {
         // Some stores list a deleted object for a while.
         Err(error) if error.kind != ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
-}
-
-fn parts(objects: &[Object]) -> impl Iterator<Item = &Object> {
-    objects.iter().filter(|object| object.key.ends_with(".part"))
 }

@@ -14,6 +14,7 @@ mod upload;
 mod upload_budget;
 
 use chronik_log::ReadError;
+use chronik_state::tier::MAY_HAVE_LAST_COPY;
 use chronik_state::tier::owner::NotOwner;
 
 pub use check::{Loss, check, looks_whole};
@@ -35,7 +36,7 @@ pub enum TierError {
     #[error("the object {0} is damaged or has an unknown version")]
     Damaged(String),
     #[error(
-        "the store has lost records of which this node may have the last copy ({loss}), and the node cannot upload them \
+        "the store has lost records of which this node {MAY_HAVE_LAST_COPY} ({loss}), and the node cannot upload them \
          again: {reason}. It keeps its disk from offset {offset} on. If that lasts, restore the object, or save the records \
          and give up those before offset {end_offset} with DeleteRecords"
     )]

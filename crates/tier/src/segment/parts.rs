@@ -23,6 +23,8 @@ pub struct PartsUpload {
     pub segment: TieredSegment,
     /// The start of the partition. Nobody reads the chunks before it.
     pub start_offset: Offset,
+    /// The first offset that is known to be lost. The earlier parts are not read.
+    pub lost_from: Offset,
     pub now_ms: TimestampMs,
     pub budget: Arc<UploadBudget>,
 }
@@ -37,7 +39,7 @@ impl PartsUpload {
         let mut base_offset = self.segment.id.base_offset;
         for chunks in index.chunks.chunk_by(|earlier, later| earlier.part == later.part) {
             let last = chunks[chunks.len() - 1];
-            let first_local = base_offset.max(self.start_offset).max(self.log.log_start_offset());
+            let first_local = base_offset.max(self.lost_from).max(self.start_offset).max(self.log.log_start_offset());
             if first_local < last.end_offset.min(self.log.log_end_offset()) {
                 let key = names::part(&names::segment(&self.directory, self.segment.id), last.part);
                 self.mend(store, &key, base_offset, chunks).await?;

@@ -81,6 +81,24 @@ fn a_further_reader_of_a_copy_is_meant_only_by_its_whole_name() {
 }
 
 #[test]
+fn the_revoked_last_reader_of_a_name_gets_no_copy() {
+    let saved = protection(AclMode::Closed, &[&read(Allow, "User:eve", "pay")]);
+    let (live, copies) = (protection(AclMode::Closed, &[&read(Allow, "User:eve", "old.+")]), CopyAcls::default());
+    for is_own in [true, false] {
+        let comparison = Comparison {
+            saved: &saved,
+            originals: &live,
+            restored: &live,
+            copies: &copies,
+            is_own,
+            is_successor: false,
+        };
+        let found = comparison.exposures(&[RestoredTopic { name: "old.pay", ..PAY }]);
+        assert_eq!(found.keys().any(|exposure| exposure.needs_consent), is_own);
+    }
+}
+
+#[test]
 fn a_copy_gets_the_denials_and_a_bare_one_the_readers_of_its_original() {
     let of_copy = |acls: &[&Acl]| {
         let (live, mut copies) = (protection(AclMode::Open, acls).acls, CopyAcls::default());
