@@ -335,6 +335,6 @@ def the_configs_of_a_stopped_node_stay_in_the_journal(cx):
     until = journal.wait()
     assert "warning: node 3 is down" in journal.backups.run("create", "orders").error
     cx.cluster[3].start()
-    commands.run(cx, "setting", "set", "--node", 3, "--unset", "max.connections")
+    commands.run(cx, "setting", "unset", "--node", 3, "max.connections")
     journal.backups("restore", "orders", "--prefix", "copy.", "--until", until, "--include", "settings")
     eventually(lambda: "777" in commands.run(cx, "setting", "list", "--node", 3).out, "the setting is back")
