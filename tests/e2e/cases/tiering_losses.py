@@ -282,6 +282,38 @@ def the_leader_finds_each_lost_part_that_nobody_reads(cx):
     eventually(lambda: not problem(node, "TIER_FAILING"), "nothing fails", timeout_s=60)
 
 
+@case(SETTINGS, fresh=True, only_chronik=True, timeout_s=400)
+def the_leader_reads_a_directory_and_its_advice_names_the_intact_records(cx):
+    store = Directory(cx)
+    node, topic = single_node(cx, store), uploaded(cx, store, 3)
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
+    overwrite(store, part := object_with(store, 250))
+    eventually(lambda: part in problem(node, "TIER_FAILING"), "the status names the object", timeout_s=90)
+    assert f"also deletes the {int(part.split('/')[-2].split('-')[0])} offsets before the loss" in problem(node, "TIER_FAILING")
+
+
+@cluster_case
+def damage_after_a_read_is_mended_before_its_upload(cx):
+    store, cluster = Directory(cx), ElasticCluster(cx)
+    store.attach(*cluster.nodes)
+    cluster.start()
+    topic = TieredTopic(cx, store, KEEPS_ALL, [1, 2, 3])
+    topic.write(SEGMENT // 2)
+    # The leader then reads from its disk, and trusts that read for minutes.
+    for node in cluster.nodes:
+        node.stop(), node.start()
+    eventually(lambda: not problem(cluster[1], "UNDER_REPLICATED"), "all replicas are in sync", timeout_s=90)
+    topic.check()
+    [path] = [path for path in topic.leader().data_dir.glob("topics/*/0/*.log") if value(20) in path.read_bytes()]
+    with path.open("r+b") as file:
+        file.seek(path.read_bytes().index(value(20)) + 20)
+        file.write(b"bad sector")
+    topic.write(2 * SEGMENT)
+    topic.until(LATEST_TIERED, lambda offset: offset > 20, timeout_s=120)
+    assert parts_with(topic, 20), "the store has the damaged record"
+
+
 @node_case
 def a_node_keeps_the_records_of_archived_parts(cx):
     archived = set()

@@ -101,6 +101,15 @@ impl PartitionLog {
         retry_replaced(|| self.check_once(place, bytes_max, now_ms))
     }
 
+    /// Notes that a reader has got a batch with a wrong checksum at `offset`. Reads trust a recent verification, and now repeat it.
+    pub fn note_damaged_batch(&self, offset: Offset, now_ms: TimestampMs) {
+        let base = self.segments(now_ms).unwrap_or_default().into_iter().rfind(|base| *base <= offset);
+        if let Some(extent) = base.and_then(|base| self.extent(base, now_ms).ok()?) {
+            extent.segment.forget_verification();
+            self.shared.damages.note(self.id, extent.segment.base);
+        }
+    }
+
     fn check_once(&self, place: Place, bytes_max: u64, now_ms: TimestampMs) -> Result<Checked, ReadError> {
         let Some(extent) = self.extent(place.base, now_ms)? else { return Ok(Checked::Whole) };
         if place.position > extent.length {

@@ -229,6 +229,10 @@ impl Segment {
     pub(super) fn forget(&self) {
         *self.sealed.lock() = None;
         *self.hints.lock() = Hints::default();
+        self.forget_verification();
+    }
+
+    pub(super) fn forget_verification(&self) {
         self.verified.lock().clear();
     }
 

@@ -254,9 +254,10 @@ impl Check {
             return Ok(Finding::Mended);
         };
         let (end_offset, loss) = (lost.offsets.end, lost.cause.to_string());
+        let intact_offsets = lost.offsets.start - self.wanted.start_offset;
         let cause = match self.last_copy_from(&lost) {
-            Some(offset) => TierError::LastCopy { loss, reason, offset, end_offset },
-            None => TierError::Lost { loss, end_offset },
+            Some(offset) => TierError::LastCopy { loss, reason, offset, end_offset, intact_offsets },
+            None => TierError::Lost { loss, end_offset, intact_offsets },
         };
         Ok(Finding::Lost(Loss { cause, ..lost }))
     }

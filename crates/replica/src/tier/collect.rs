@@ -131,7 +131,8 @@ impl Collector<'_> {
                         .iter()
                         .for_each(|lost| self.worker.checks.suspect(log, lost, lost.end_offset - 1));
                     let loss = format!("the segment {directory} is missing");
-                    return Err(TierError::Lost { loss, end_offset: segment.end_offset });
+                    let intact_offsets = segment.id.base_offset - tiered.start_offset();
+                    return Err(TierError::Lost { loss, end_offset: segment.end_offset, intact_offsets });
                 }
                 _ => {}
             }

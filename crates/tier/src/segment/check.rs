@@ -6,7 +6,7 @@ use std::ops::Range;
 use chronik_state::ids::Offset;
 use chronik_state::tier::{SegmentCheck, TieredSegment};
 
-use super::{ChunkEntry, TierError, UploadBudget, names, read_chunk, read_index};
+use super::{ChunkEntry, Index, TierError, UploadBudget, names, read_chunk, read_index};
 use crate::{ErrorKind, Object, Store, StoreError};
 
 /// A record that the store lacks, or has archived.
@@ -79,7 +79,9 @@ pub async fn looks_whole(store: &Store, partition: &str, segment: &TieredSegment
     let is_first_upload = parts.iter().zip(0..).all(|(part, number)| part.key == names::part(&directory, number));
     let is_listed = is_first_upload
         && parts.iter().map(|part| part.size_bytes).sum::<u64>() >= segment.bytes
-        && objects.iter().any(|object| object.key == names::index(&directory));
+        && objects
+            .iter()
+            .any(|it| it.key == names::index(&directory) && Index::may_have_size(it.size_bytes, parts.len()));
     Ok(is_listed && !probe(store, parts.into_iter()).await.is_err_and(|error| error.is_archived()))
 }
 

@@ -86,6 +86,12 @@ impl Index {
         bytes.into()
     }
 
+    /// Returns whether an object of this size can be the index of so many parts.
+    pub(super) fn may_have_size(size_bytes: u64, part_count: usize) -> bool {
+        let entries_bytes = (size_bytes as usize).saturating_sub(MAGIC.len() + 8);
+        entries_bytes.is_multiple_of(ENTRY_BYTES) && entries_bytes / ENTRY_BYTES >= part_count
+    }
+
     pub(super) fn decode(bytes: &[u8]) -> Option<Index> {
         let (mut header, entries) = bytes.strip_prefix(MAGIC)?.split_at_checked(8)?;
         let producers_checksum = (header.get_u32() != 0).then_some(header.get_u32());

@@ -38,14 +38,16 @@ pub enum TierError {
     #[error(
         "the store has lost records of which this node {MAY_HAVE_LAST_COPY} ({loss}), and the node cannot upload them \
          again: {reason}. It keeps its disk from offset {offset} on. If that lasts, restore the object, or save the records \
-         and give up those before offset {end_offset} with DeleteRecords"
+         and give up those before offset {end_offset} with DeleteRecords{}",
+        with_intact(*.intact_offsets)
     )]
-    LastCopy { loss: String, reason: String, offset: i64, end_offset: i64 },
+    LastCopy { loss: String, reason: String, offset: i64, end_offset: i64, intact_offsets: i64 },
     #[error(
         "the store has lost records ({loss}). A replica that has them uploads them again within a minute, so start any \
-         that is stopped. Otherwise restore the object, or give up the records before offset {end_offset} with DeleteRecords"
+         that is stopped. Otherwise restore the object, or give up the records before offset {end_offset} with DeleteRecords{}",
+        with_intact(*.intact_offsets)
     )]
-    Lost { loss: String, end_offset: i64 },
+    Lost { loss: String, end_offset: i64, intact_offsets: i64 },
     #[error("it has only a part of their segment")]
     PartialCopy,
     #[error("the store did not answer in time")]
@@ -54,7 +56,7 @@ pub enum TierError {
     NotOwner(#[from] NotOwner),
     #[error(
         "the object {key} is missing. Either this is not the store that has the cluster's segments: give all nodes the \
-         same [tier] url. Or the object was deleted: write it again with the contents {contents:?}"
+         same [tier] url, and a directory as one shared file system. Or the object was deleted: write it again with the contents {contents:?}"
     )]
     OwnerMissing { key: String, contents: String },
     #[error("this cluster has not taken the segments over from the former one; the log of the node has the reason")]
@@ -63,8 +65,19 @@ pub enum TierError {
     BeatsFile(std::io::Error),
     #[error("the local log cannot be read: {0}")]
     Log(#[from] ReadError),
+    #[error("the local batch at offset {0} is damaged, and is not uploaded before its repair")]
+    DamagedBatch(i64),
     #[error("the local log has changed during the upload")]
     LogChanged,
+}
+
+/// Ends the advice for a loss that has `count` offsets of the partition before it.
+fn with_intact(count: i64) -> String {
+    if count > 0 {
+        format!(". That also deletes the {count} offsets before the loss, which may be intact")
+    } else {
+        String::new()
+    }
 }
 
 impl TierError {

@@ -223,6 +223,15 @@ impl Writer<'_> {
         let position = self.part.len();
         let copied = read.pieces.iter().try_for_each(|piece| piece.copy_to(&mut self.part));
         copied.map_err(|source| ReadError::Io { path: log.id().to_string().into(), source })?;
+        // The chunk's checksum would vouch for any damage since the log's last verification, and all replicas delete their copies by it.
+        let mut next_offset = offset;
+        for batch in batches(&self.part[position..]) {
+            let Ok(valid) = batch.and_then(|batch| batch.verify()) else {
+                log.note_damaged_batch(next_offset, now_ms);
+                return Err(TierError::DamagedBatch(next_offset));
+            };
+            next_offset = valid.last_offset() + 1;
+        }
         trim_filler(&mut self.part[position..], offset);
         let mut max_timestamp = -1;
         for batch in batches(&self.part[position..]) {
