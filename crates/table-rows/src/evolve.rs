@@ -29,8 +29,6 @@ pub(crate) struct Source<'a> {
     pub(crate) last_used_column_id: Option<i32>,
     /// `None` where numbers identify no fields.
     pub(crate) compared: Option<&'a Compared>,
-    /// The type is a registered JSON Schema.
-    pub(crate) is_json_schema: bool,
 }
 
 /// Returns the new mapping and the plan. An error makes the records of the schema bad rows.
@@ -166,17 +164,9 @@ impl Evolver<'_> {
             let (index, evidence) = match found[position] {
                 Some((index, evidence)) => (index, Some(evidence)),
                 None => {
-                    // The values of a struct that becomes a union, or back, go to other members.
-                    let is_other_kind = |origin: &Origin| depth > 1 && !members.may_fill(origin);
-                    let is_half = |column: &&Column| {
-                        let origin = &self.origins[&column.id];
-                        is_other_kind(origin)
-                            || scope.may_continue(field, origin)
-                            || (is_branch && may_succeed(field, column, origin))
-                    };
-                    let half = unfilled.iter().map(|index| &columns[*index]).find(is_half).map(|column| column.id);
-                    let split_from =
-                        half.or_else(|| self.source.is_json_schema.then(|| self.before.earlier_place(&field.name))?);
+                    let mut unfilled = unfilled.iter().map(|index| &columns[*index]);
+                    let half = unfilled.find(|column| self.may_be_half(column, field, (members, scope), depth));
+                    let split_from = half.map(|column| column.id).or_else(|| self.before.earlier_place(&field.name));
                     (self.add(columns, field, is_branch, split_from)?, None)
                 }
             };
@@ -226,6 +216,27 @@ impl Evolver<'_> {
             columns[index].name = names.take(&wanted);
         }
         Ok(steps)
+    }
+
+    /// Returns whether a column that no member fills may have the other values of a `field` that gets a new one.
+    fn may_be_half(
+        &self,
+        column: &Column,
+        field: &Field,
+        (members, scope): (Members<'_>, Scope<'_>),
+        depth: usize,
+    ) -> bool {
+        let origin = &self.origins[&column.id];
+        // Debezium sends a renamed column as a new one. A dropped column counts for the first of its type that follows.
+        let may_be_renamed = || {
+            let is_reported = self.before.origins.values().any(|other| other.split_from == Some(column.id));
+            self.source.unwraps_debezium && can_hold(&column.kind, &field.kind) && !is_reported
+        };
+        // The values of a struct that becomes a union, or back, go to other members.
+        (depth > 1 && !members.may_fill(origin))
+            || scope.may_continue(field, origin)
+            || (members.struct_name.is_none() && may_succeed(field, column, origin))
+            || may_be_renamed()
     }
 
     /// Returns the indexes of the columns that have an origin, and that no member has `found`.

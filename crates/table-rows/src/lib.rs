@@ -15,6 +15,7 @@
 //! - `arrange`, `convert`, `input`, `placeholder`, `row_group`, `statistics`
 //! - `evolve`, `file`, `keys`, `shred`
 //! - `versions`
+//! - `retired`
 //! - `deletes`, `merge`, `plans`
 //! - `complete`, `writer`
 

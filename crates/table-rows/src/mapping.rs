@@ -31,6 +31,9 @@ pub(crate) const LAST_FIXED_FIELD_ID: i32 = 11;
 /// Iceberg's metadata columns have the IDs from this one on.
 pub(crate) const FIRST_RESERVED_FIELD_ID: i32 = i32::MAX - 200;
 
+/// The column of values without a schema.
+pub(crate) const TEXT_COLUMN: &str = "_text";
+
 /// The highest IDs stay.
 const NOTED_SCHEMAS_MAX: usize = 256;
 /// From this number on, any name counts as one of them.
@@ -309,12 +312,17 @@ impl Mapping {
         }
     }
 
-    /// Returns the column in which earlier rows may have a property that a JSON Schema now declares: `_raw` or `_text`.
+    /// Returns the column in which earlier rows may have the values of a new one: `_raw`, `_text`, or for a new `_text` a typed one.
     pub(crate) fn earlier_place(&self, name: &str) -> Option<i32> {
         let is_undeclared = self.undeclared.len() >= UNDECLARED_NAMES_MAX || self.undeclared.contains(&name_hash(name));
-        let is_untyped = || self.origins.values().all(|origin| origin.schema == 0);
-        let text = self.origins.iter().find(|(_, origin)| origin.name == "_text").filter(|_| is_untyped());
-        is_undeclared.then_some(RAW_FIELD_ID).or(text.map(|(id, _)| *id))
+        let changes_typing = |(_, origin): &(&i32, &Origin)| {
+            name == TEXT_COLUMN || (origin.name == TEXT_COLUMN && self.origins.len() == 1)
+        };
+        is_undeclared.then_some(RAW_FIELD_ID).or(self
+            .origins
+            .first_key_value()
+            .filter(changes_typing)
+            .map(|(id, _)| *id))
     }
 
     /// Returns the number that stands for a schema in the [`Origins`].

@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use serde::de::IgnoredAny;
 
 use crate::evolve::{Source, evolve};
-use crate::mapping::Mapping;
+use crate::mapping::{Mapping, TEXT_COLUMN};
 use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
 use crate::retired::with_retired;
 use crate::shred::{Counter, Place, Shredder};
@@ -208,8 +208,16 @@ impl Plans {
             Some(latest) if latest.schema.format() == Format::Json => {
                 lookup.schema_id = Some(latest.id);
                 let plan = self.registered(latest, None, lookup)?;
-                let payload = ConnectSchema::schemaless_payload(value).filter(|_| plan.lacks_field("payload"));
-                return Ok((plan, payload.unwrap_or(value)));
+                if !plan.lacks_field("payload") {
+                    return Ok((plan, value));
+                }
+                // The topic may have had Connect's JSON before it got its subject.
+                let id = lookup.schema_id.take();
+                if let Some(found) = self.connect(value, lookup)? {
+                    return Ok(found);
+                }
+                lookup.schema_id = id;
+                return Ok((plan, ConnectSchema::schemaless_payload(value).unwrap_or(value)));
             }
             other => other.map(|latest| latest.schema.format()),
         };
@@ -311,7 +319,7 @@ impl Plans {
         if self.bytes > PLANS_BYTES_MAX || self.by_prefix.len() == PREFIXES_MAX || self.by_schema.len() == IDS_MAX {
             self.clear();
         }
-        let only_column = if matches!(encoding, Encoding::Text | Encoding::Change) { "_text" } else { "value" };
+        let only_column = if matches!(encoding, Encoding::Text | Encoding::Change) { TEXT_COLUMN } else { "value" };
         let (schema_id, unwraps_debezium) = (lookup.schema_id.unwrap_or(0), self.unwraps_debezium);
         let arranges_columns = self.arranges_columns;
         let tree = match tree {
@@ -326,7 +334,6 @@ impl Plans {
             arranges_columns,
             last_used_column_id: None,
             compared: None,
-            is_json_schema: matches!(&encoding, Encoding::Registered { schema, .. } if schema.format() == Format::Json),
         };
         let evolved = match &encoding {
             Encoding::Registered { schema, .. } => {

@@ -205,8 +205,9 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
                  name has had two numbers, or the rebuild has not found a rename that the replaced table had, as in a deleted \
                  version. Tell such rows apart by `_schema_id`";
     let split = "the values of a field may lie in two columns, so a query of one misses rows: the field has got another type, as \
-                 in `price_double` beside `price`, or another name that the table cannot follow. Read both with `coalesce`. Or rows \
-                 of JSON were written before their schema had the field, and have it in `_raw` or `_text`: `table rebuild` types those without a schema ID";
+                 in `price_double` beside `price`, or another name that the table cannot follow. Read both with `coalesce`. Or some \
+                 rows had no schema with the field, and have it in `_raw` or `_text`: register a JSON Schema for those without a schema ID, \
+                 and run `table rebuild`";
     let stale = format!(
         "keys are in several partitions, or the writer has restarted before it had caught up, so rows may be doubled or stale ({stale_rows}). {fix}"
     );

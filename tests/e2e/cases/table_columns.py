@@ -110,6 +110,9 @@ def json_is_text_until_it_gets_a_proposed_schema(cx):
     table.expected = [{"page": "/a", "ms": 3.0, "day": date(2026, 12, 20)}, bad, {"page": "/a", "ms": 4.5}]
     table.send(["{}"], [{}])
     table.check(["pyiceberg", "duckdb"])
+    assert "no single type" not in proposed.error, proposed
+    commands.run(cx, "produce", other := cx.topic(), stdin='{"coupon":null,"tags":[],"n":[1]}\n')
+    assert "no single type for 2 fields (`coupon`, `tags[]`)" in " ".join(commands.run(cx, "schema", "propose", other).error.split())
 
 
 def check_types_and_changes(cx, readers):

@@ -6,6 +6,8 @@ use chronik_client::consumer::{Consumer, Cursor, Event, Isolation};
 use chronik_client::{Cluster, ClusterError, OffsetQuery};
 use chronik_config::{Code, Problem};
 use chronik_schema::{ConnectSchema, Framed, Proposal};
+use chronik_units::text::listed;
+use serde_json::Value as Json;
 
 use super::arguments::ProposeArguments;
 use crate::connection::Failure;
@@ -45,11 +47,29 @@ pub(super) async fn propose(arguments: &ProposeArguments, cluster: &Cluster) -> 
     if proposal.is_partial() {
         print::remark("warning: the values have more properties than a table has columns; the schema lacks some");
     }
+    let open = open_properties("", &serde_json::from_str(&proposal.text()).unwrap_or_default());
+    if !open.is_empty() {
+        print::remark(&format!(
+            "warning: the values give no single type for {}. A table keeps such values as JSON text, strings with their quotes. Add the \
+             types now, because the registry takes that for an incompatible change later",
+            listed("field", &Vec::from_iter(open.iter().map(String::as_str)))
+        ));
+    }
     let values = counted(described, "value");
     print::remark(&format!(
         "The schema describes {values}. Review it, then: chronik-server schema register {topic}-value FILE.json"
     ));
     Ok(Exit::Done)
+}
+
+/// Returns the paths of the properties and items in a schema that have no type.
+fn open_properties(path: &str, schema: &Json) -> Vec<String> {
+    let properties = schema["properties"].as_object().into_iter().flatten();
+    let within =
+        properties.flat_map(|(name, inner)| open_properties(format!("{path}.{name}").trim_start_matches('.'), inner));
+    let is_array = schema["type"] == "array" || schema["type"][0] == "array";
+    let items = is_array.then(|| open_properties(&format!("{path}[]"), &schema["items"])).into_iter().flatten();
+    schema["type"].is_null().then(|| path.to_owned()).into_iter().chain(within).chain(items).collect()
 }
 
 async fn cursors(arguments: &ProposeArguments, cluster: &Cluster) -> Result<Vec<Cursor>, ClusterError> {

@@ -128,3 +128,32 @@ fn a_change_event_may_have_a_null_schema() {
     assert_eq!(table.send_bytes(r#"{"payload":{"after":null,"op":"d"},"schema":null}"#), Pushed::Deleted);
     assert_eq!(table.values(), json!([{"_text": r#"{"x":1}"#}]));
 }
+
+#[test]
+fn a_lost_or_gained_schema_and_a_renamed_column_are_counted_as_splits() {
+    let event = |names: &[&str]| {
+        let fields =
+            Vec::from_iter(names.iter().map(|name| json!({"field": name, "type": "string", "optional": true})));
+        let envelope =
+            json!([{"field": "after", "type": "struct", "fields": fields}, {"field": "op", "type": "string"}]);
+        let schema = if names.is_empty() { json!(null) } else { json!({"type": "struct", "fields": envelope}) };
+        format!(r#"{{"schema":{schema},"payload":{{"after":{{"id":"1"}},"op":"c"}}}}"#)
+    };
+    let (none, id, mail, email) = (&[][..], &["id"][..], &["id", "mail"][..], &["id", "email"][..]);
+    for (versions, splits) in [([id, none], 1), ([none, id], 1), ([mail, email], 1), ([id, mail], 0), ([mail, id], 0)] {
+        let mut table = Table::new(Options { is_upsert: true, unwraps_debezium: true, ..APPEND });
+        for names in versions {
+            table.send_bytes(event(names));
+            table.commit();
+        }
+        assert_eq!(table.writer.mapping().split_columns(), splits, "{versions:?}");
+    }
+}
+
+#[test]
+fn connect_json_keeps_its_own_schema_once_the_topic_has_a_subject() {
+    let mut table = Table::of(Format::Json, &["{'type':'object','properties':{'id':{'type':'integer'}}}"]);
+    table.send_bytes(r#"{"schema":{"type":"struct","fields":[{"field":"id","type":"int64"}]},"payload":{"id":1}}"#);
+    table.send_bytes(r#"{"id":2}"#);
+    assert_eq!(table.values(), json!([{"id": 1}, {"id": 2}]));
+}
