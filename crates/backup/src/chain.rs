@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use chronik_state::backup::journal::{Head, follows};
 use chronik_tier::backup::journal::{Entry, Journal, Snapshot, StoredEntry};
-use chronik_tier::backup::{BackupError, Repository, Topic};
+use chronik_tier::backup::{BackupError, Contents, Repository, Topic};
 use futures_util::{StreamExt, stream};
 
 use crate::error::Error;
@@ -43,6 +43,11 @@ impl<'a> Chain<'a> {
             Ok(stored) => Ok(stored),
             Err(cause) => Err(self.broken(number, cause).await),
         }
+    }
+
+    /// Returns the topics, groups and other parts of a point, without its records.
+    pub(crate) async fn contents_at(&self, number: u64) -> Result<Contents, Error> {
+        Ok(self.snapshot(&self.read(number).await?).await?.into_contents())
     }
 
     /// Returns whether neither entry `number` nor a part of it arrives. It counts reads, so that an outage of the store is no silence.

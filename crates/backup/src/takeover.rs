@@ -84,7 +84,7 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
         Some(_) => {}
     }
     let saved = match head.newest_number {
-        Some(newest) => contents_at(&chain, newest).await,
+        Some(newest) => chain.contents_at(newest).await,
         None => Ok(Contents::default()),
     };
     // A takeover also ends a damaged journal.
@@ -185,11 +185,6 @@ pub async fn until_noticed(repository: &Repository, cluster: &Cluster) {
 /// Returns the status of the cluster's continuous backup, if that uses this store.
 async fn own_status(repository: &Repository, cluster: &Cluster) -> Option<JournalStatus> {
     journal_status(cluster).await.filter(|status| status.url == repository.store.url())
-}
-
-async fn contents_at(chain: &Chain<'_>, number: u64) -> Result<Contents, Error> {
-    let point = chain.read(number).await?;
-    Ok(chain.snapshot(&point).await?.into_contents())
 }
 
 /// Seals the journal for a cluster, also if it grows or its end is damaged. Returns the number of the seal.
@@ -295,7 +290,7 @@ pub async fn borrow(repository: &Repository) -> Result<u64, Error> {
 
 /// Returns the highest replication factor among the topics of a point.
 pub async fn replicas_max(repository: &Repository, number: u64) -> Result<usize, Error> {
-    let topics = contents_at(&Chain::new(repository), number).await?.topics;
+    let topics = Chain::new(repository).contents_at(number).await?.topics;
     Ok(topics.iter().map(|topic| topic.replication_factor as usize).max().unwrap_or(0))
 }
 

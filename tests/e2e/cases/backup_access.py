@@ -446,3 +446,17 @@ def a_recovery_names_the_users_that_differ_from_the_saved_ones(cx):
     security.add_user("alice"), security.add_user("eve")
     error = " ".join(run_as(cx, security, ADMIN, "backup restore").error.split())
     assert "of principal `User:eve` that the backup lacks" in error and "own password of user `alice`, which" in error, error
+
+
+@case(fresh=True, only_chronik=True)
+def the_recovery_from_an_earlier_backup_names_later_revocations(cx):
+    security = start_secured(cx)
+    security.add_user("alice"), security.add_user("bob")
+    first = json.loads(run_as(cx, security, ADMIN, "backup create -o json").out)["backup"]
+    run_as(cx, security, ADMIN, "user delete bob --yes")
+    last = json.loads(run_as(cx, security, ADMIN, "backup create -o json").out)["backup"]
+    destroy(cx, security.nodes)
+    cx.broker.start()
+    assert "later changes" not in run_as(cx, security, ADMIN, f"backup restore --backup {last} --dry-run").error
+    error = " ".join(run_as(cx, security, ADMIN, f"backup restore --backup {first}").error.split())
+    assert f"backup {last} has later changes to the credentials of user `bob`," in error, error

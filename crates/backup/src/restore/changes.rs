@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_tier::backup::{Contents, Manifest, Topic};
+use chronik_tier::backup::{Contents, Manifest, Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
 
+use crate::catalogue::Catalogue;
+use crate::chain::Chain;
 use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
 
@@ -89,6 +91,46 @@ impl Changes {
         self.warnings.iter().for_each(|warning| observer.remark(&harmless(warning)));
         self.lacks.clone()
     }
+}
+
+/// Names the users and ACLs that have changed after a point which an operator has chosen. It would undo a revocation.
+pub(super) async fn warn_of_later_access(
+    point: &Manifest,
+    options: &RestoreOptions,
+    repository: &Repository,
+    observer: &dyn Observer,
+) {
+    for part in [Part::Users, Part::Acls].into_iter().filter(|part| options.restores(*part) && has(point, *part)) {
+        let Some((source, later)) = latest(&point.summary, part, repository).await else { continue };
+        if let Some(what) = changed_part(part, &point.contents, &later) {
+            observer.remark(&harmless(&format!(
+                "warning: {source} has later changes to {what}, and the restore brings back the earlier ones. Repeat any revocation"
+            )));
+        }
+    }
+}
+
+/// Returns the last state of a part that the store has for the cluster of `point`, if that is later and can be read.
+async fn latest(point: &Summary, part: Part, repository: &Repository) -> Option<(String, Contents)> {
+    let (chain, is_later) =
+        (Chain::new(repository), |id: &str, time_ms| id == point.cluster_id && time_ms > point.point_ms);
+    let summaries = Catalogue::load(repository).await.ok()?.summaries.into_iter();
+    let with_part = summaries.filter(|other| other.skipped.iter().all(|skipped| skipped != part.name()));
+    let backup =
+        with_part.filter(|other| is_later(&other.cluster_id, other.point_ms)).max_by_key(|other| other.point_ms);
+    let head = chain.last_readable().await.ok().map(|(_, last)| last.entry.head).filter(|head| {
+        is_later(&head.cluster_id, head.newest_ms)
+            && backup.as_ref().is_none_or(|backup| backup.point_ms <= head.newest_ms)
+    });
+    if let Some(number) = head.and_then(|head| head.newest_number) {
+        // A journal that skips a part has none of its items.
+        let contents = chain.contents_at(number).await.ok().filter(|contents| !items(part, contents).is_empty());
+        if let Some(contents) = contents {
+            return Some(("the journal".to_owned(), contents));
+        }
+    }
+    let id = backup?.id;
+    Some((format!("backup {id}"), repository.manifest(&id).await.ok()?.contents))
 }
 
 fn has(backup: &Manifest, part: Part) -> bool {

@@ -14,7 +14,6 @@ use crate::requests::patiently;
 
 const PARALLEL_GROUPS: usize = 8;
 const METADATA_MAX: &str = "offset.metadata.max.bytes";
-const OFFSETS_SHOWN_MAX: usize = 100;
 
 /// Returns what [`restore`] would return now, and changes nothing.
 pub(super) async fn check(
@@ -94,13 +93,13 @@ pub(super) async fn restore(cluster: &Cluster, saved: &[Group], is_whole: bool) 
 }
 
 fn left_out(group: &Group) -> String {
-    let shown = group.offsets.iter().take(OFFSETS_SHOWN_MAX);
-    let offsets = Vec::from_iter(shown.map(|saved| format!("{}-{} at {}", saved.topic, saved.partition, saved.offset)));
+    let offsets = Vec::from_iter(
+        group.offsets.iter().map(|saved| format!("{}-{} at {}", saved.topic, saved.partition, saved.offset)),
+    );
     format!(
         "the offsets of group `{}`, which has members. They begin by their auto.offset.reset, and may repeat or skip records. To \
-         go back, stop them and use `chronik-server group reset`: {}{}",
+         go back, stop them and use `chronik-server group reset`: {}",
         group.name,
-        offsets.join(", "),
-        if group.offsets.len() > OFFSETS_SHOWN_MAX { ", …" } else { "" }
+        offsets.join(", ")
     )
 }

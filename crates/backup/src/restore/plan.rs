@@ -113,6 +113,10 @@ pub(super) async fn make(
     let mut names: BTreeMap<_, _> =
         manifest.contents.topics.iter().map(|topic| (topic.id.clone(), topic.name.clone())).collect();
     let maker = Box::pin(Maker::of(&manifest.summary, options, cluster, repository)).await?;
+    // The own cluster refuses such users and ACLs.
+    if !wants_last && maker != Maker::ThisCluster {
+        Box::pin(super::changes::warn_of_later_access(&manifest, asked, repository, observer)).await;
+    }
     if asked.backup.is_some() && asked.is_whole() && !has_until && maker != Maker::ThisCluster {
         Box::pin(warnings::of_later_journal(repository, &manifest.summary, observer)).await;
     }
@@ -316,6 +320,7 @@ async fn reduce(
                 compared.foreign_ids.forget_tables(&contents.topics);
             }
         }
+        super::subjects::warn_of_mirrors(&contents, observer);
         schema_ids::guard_former_mirrors(&mut compared, &contents, options.restores(Part::Links));
     }
     summary.lacks.extend(compared.lacks);

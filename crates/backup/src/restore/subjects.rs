@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use chronik_client::Cluster;
+use chronik_client::links::SavedRecord;
 use chronik_state::backup::RESTORE_CONFIG;
-use chronik_state::metadata::schemas::VALIDATE_CONFIG;
+use chronik_state::metadata::schemas::{SCHEMAS_TOPIC, VALIDATE_CONFIG};
 use chronik_state::table::{FOREIGN_IDS_MARK, Mode, SUBJECTS_CONFIG, TABLE_CONFIG, has_foreign_ids_mark, subjects};
-use chronik_tier::backup::Topic;
+use chronik_tier::backup::{Contents, Topic};
 use chronik_units::text::harmless;
 
 use crate::configs;
@@ -43,6 +44,23 @@ pub(super) fn warn_of_validation(topics: &[Topic], observer: &dyn Observer) {
             "warning: `{name}` refuses records until its own subjects have the schemas: register those of `{original}-value` \
              as `{name}-value`, and likewise for keys, or set {VALIDATE_CONFIG}=false"
         )));
+    }
+}
+
+/// Names the renamed copies of mirrors with a table. The copy of a registry has the subjects of the source, without a link's prefix.
+pub(super) fn warn_of_mirrors(contents: &Contents, observer: &dyn Observer) {
+    let is_mirror =
+        |name: &str| contents.state.records.iter().any(|it| it.kind == SavedRecord::MIRROR && it.topic == name);
+    for topic in
+        contents.topics.iter().filter(|topic| topic.configs.contains_key(TABLE_CONFIG) && is_mirror(SCHEMAS_TOPIC))
+    {
+        if let Some(original) = original_name(topic).filter(|original| is_mirror(original)) {
+            observer.remark(&harmless(&format!(
+                "note: if the link of `{original}` has a prefix, the table of `{}` lacks its subject: add SOURCE_TOPIC-value to \
+                 {SUBJECTS_CONFIG}, and run `table rebuild`",
+                topic.name
+            )));
+        }
     }
 }
 

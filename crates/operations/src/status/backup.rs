@@ -179,8 +179,8 @@ fn lag_trouble(status: &JournalStatus) -> Option<Trouble> {
         return Some((Severity::Degraded, "BACKUP_STOPPED", "no node writes the continuous backup".to_owned(), fix));
     };
     if status.is_stopped {
-        let fix = "if the cluster has lost records, restore their topics beside the present ones with `chronik-server backup \
-                   restore TOPIC --prefix saved. --until TIME`, and a time before the loss. Then continue the backup with \
+        let fix = "if the cluster is empty, run `chronik-server backup restore`. If it still lacks some records, restore their \
+                   topics beside the present ones with `chronik-server backup restore TOPIC --prefix saved. --until TIME`, and a time before the loss. Then continue the backup with \
                    `chronik-server backup take-over`, or set another `backup.url`";
         return Some((Severity::Degraded, "BACKUP_STOPPED", format!("this cluster is not backed up{why}"), fix));
     }
