@@ -44,7 +44,8 @@ pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping,
         undeclared,
         inherited_properties,
     } = mapping.clone();
-    let mut evolver = Evolver { source, last_column_id, origins, before: mapping, parent: String::new() };
+    let mut evolver =
+        Evolver { source, last_column_id, origins, before: mapping, parent: String::new(), parent_id: ROOT_ID };
     let mut step = through_optional(source.tree, |tree| {
         if source.unwraps_debezium { evolver.envelope(&mut fields, tree) } else { evolver.row(&mut fields, tree) }
     })?;
@@ -87,6 +88,8 @@ struct Evolver<'a> {
     before: &'a Mapping,
     /// The [`inherited::key`] of the struct whose members are being filled.
     parent: String,
+    /// The field ID of that struct.
+    parent_id: i32,
 }
 
 /// A type, as far as its column depends on it.
@@ -166,7 +169,8 @@ impl Evolver<'_> {
                 None => {
                     let mut unfilled = unfilled.iter().map(|index| &columns[*index]);
                     let half = unfilled.find(|column| self.may_be_half(column, field, (members, scope), depth));
-                    let split_from = half.map(|column| column.id).or_else(|| self.before.earlier_place(&field.name));
+                    let split_from =
+                        half.map(|column| column.id).or_else(|| self.before.earlier_place(self.parent_id, &field.name));
                     (self.add(columns, field, is_branch, split_from)?, None)
                 }
             };
@@ -348,7 +352,10 @@ impl Evolver<'_> {
         }
         let (action, children) = match (&mut column.kind, shape(kind)) {
             (ColumnType::Struct(columns), Shape::Members(members)) => {
-                (Action::Struct, self.members(columns, members, depth + 1)?)
+                let outer_id = std::mem::replace(&mut self.parent_id, column.id);
+                let steps = self.members(columns, members, depth + 1)?;
+                self.parent_id = outer_id;
+                (Action::Struct, steps)
             }
             (ColumnType::List(element), Shape::List(item)) => {
                 (Action::Items, vec![self.fill(element, item, depth + 1)?])

@@ -36,8 +36,9 @@ pub(crate) const TEXT_COLUMN: &str = "_text";
 
 /// The highest IDs stay.
 const NOTED_SCHEMAS_MAX: usize = 256;
-/// From this number on, any name counts as one of them.
-pub(crate) const UNDECLARED_NAMES_MAX: usize = 256;
+/// For one struct. From this number on, any name in it counts as one of them.
+pub(crate) const UNDECLARED_NAMES_MAX: usize = 64;
+const UNDECLARED_STRUCTS_MAX: usize = 32;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Mapping {
@@ -53,8 +54,8 @@ pub struct Mapping {
     /// The [`Origins`] take a higher schema ID for a later version. A version that another subject has registered first keeps its
     /// low ID, and has the number here in its place. `None` in a table from before this rule, which goes by the IDs alone.
     pub(crate) ranks: Option<BTreeMap<i32, i32>>,
-    /// The hashed names of JSON properties that rows have only in `_raw`, because their schema lacked them.
-    pub(crate) undeclared: BTreeSet<u32>,
+    /// The hashed names of JSON properties that rows have only in `_raw`, because their schema lacked them, by the ID of their struct.
+    pub(crate) undeclared: BTreeMap<i32, BTreeSet<u32>>,
     /// The hashed names of the JSON properties that had columns in the replaced table.
     pub(crate) inherited_properties: BTreeSet<u32>,
 }
@@ -131,8 +132,8 @@ struct Property<T> {
     inherited_renames: BTreeMap<String, i32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ranks: Option<BTreeMap<i32, i32>>,
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    undeclared: BTreeSet<u32>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    undeclared: BTreeMap<i32, BTreeSet<u32>>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     inherited_properties: BTreeSet<u32>,
 }
@@ -304,17 +305,21 @@ impl Mapping {
         others.filter(|id| *id == RAW_FIELD_ID || self.origins.contains_key(id)).count()
     }
 
-    pub(crate) fn note_undeclared(&mut self, names: &[u32]) {
-        for name in names {
-            if self.undeclared.len() < UNDECLARED_NAMES_MAX {
-                self.undeclared.insert(*name);
+    pub(crate) fn note_undeclared(&mut self, names: &[(i32, u32)]) {
+        for (parent_id, name) in names {
+            if self.undeclared.len() < UNDECLARED_STRUCTS_MAX || self.undeclared.contains_key(parent_id) {
+                let known = self.undeclared.entry(*parent_id).or_default();
+                known.extend((known.len() < UNDECLARED_NAMES_MAX).then_some(name));
             }
         }
     }
 
     /// Returns the column in which earlier rows may have the values of a new one: `_raw`, `_text`, or for a new `_text` a typed one.
-    pub(crate) fn earlier_place(&self, name: &str) -> Option<i32> {
-        let is_undeclared = self.undeclared.len() >= UNDECLARED_NAMES_MAX || self.undeclared.contains(&name_hash(name));
+    pub(crate) fn earlier_place(&self, parent_id: i32, name: &str) -> Option<i32> {
+        let is_undeclared = self
+            .undeclared
+            .get(&parent_id)
+            .is_some_and(|names| names.len() >= UNDECLARED_NAMES_MAX || names.contains(&name_hash(name)));
         let changes_typing = |(_, origin): &(&i32, &Origin)| {
             name == TEXT_COLUMN || (origin.name == TEXT_COLUMN && self.origins.len() == 1)
         };

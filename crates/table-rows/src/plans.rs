@@ -207,9 +207,11 @@ impl Plans {
         let format = match self.latest(lookup)? {
             Some(latest) if latest.schema.format() == Format::Json => {
                 lookup.schema_id = Some(latest.id);
-                let plan = self.registered(latest, None, lookup)?;
-                if !plan.lacks_field("payload") {
-                    return Ok((plan, value));
+                let planned = self.registered(latest, None, lookup);
+                match &planned {
+                    Ok(plan) if !plan.lacks_field("payload") => return Ok((planned?, value)),
+                    Ok(_) | Err(Obstacle::Bad(_)) => {}
+                    Err(_) => return planned.map(|plan| (plan, value)),
                 }
                 // The topic may have had Connect's JSON before it got its subject.
                 let id = lookup.schema_id.take();
@@ -217,7 +219,7 @@ impl Plans {
                     return Ok(found);
                 }
                 lookup.schema_id = id;
-                return Ok((plan, ConnectSchema::schemaless_payload(value).unwrap_or(value)));
+                return Ok((planned?, ConnectSchema::schemaless_payload(value).unwrap_or(value)));
             }
             other => other.map(|latest| latest.schema.format()),
         };

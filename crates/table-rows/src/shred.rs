@@ -32,8 +32,8 @@ pub(crate) struct Shredder<'a> {
     deleted_column: Option<i32>,
     /// That field is true.
     marks_deletion: bool,
-    /// The hashed names of the properties that the schema lacks.
-    pub(crate) undeclared: Vec<u32>,
+    /// The hashed names of the properties that the schema lacks, each after the ID of its struct.
+    pub(crate) undeclared: Vec<(i32, u32)>,
 }
 
 #[derive(Clone, Copy)]
@@ -203,7 +203,7 @@ impl<'a> Visitor for Shredder<'a> {
 
     fn undeclared_name(&mut self, place: Place<'a>, name: &str) {
         if place.step.action == Action::Struct && self.undeclared.len() < UNDECLARED_NAMES_MAX {
-            self.undeclared.push(name_hash(name));
+            self.undeclared.push((place.step.column(), name_hash(name)));
         }
     }
 

@@ -154,10 +154,12 @@ impl RowWriter {
         if value.len() > ROW_BYTES_MAX {
             return Err(too_large().into());
         }
-        let (plan, payload) = self.plans.find(record, value, lookup)?;
+        let found = self.plans.find(record, value, lookup);
+        // The search may have added columns before it failed, and the bad row needs them too.
         if std::mem::take(&mut self.plans.has_new_columns) {
             self.group = RowGroup::new(&self.plans.mapping.fields);
         }
+        let (plan, payload) = found?;
         let mut shredder = Shredder::new(&mut self.group, self.options.is_upsert);
         let text = payload.bytes.trim_ascii();
         plan.shred(payload, &mut shredder)?;

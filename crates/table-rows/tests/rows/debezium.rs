@@ -153,7 +153,13 @@ fn a_lost_or_gained_schema_and_a_renamed_column_are_counted_as_splits() {
 #[test]
 fn connect_json_keeps_its_own_schema_once_the_topic_has_a_subject() {
     let mut table = Table::of(Format::Json, &["{'type':'object','properties':{'id':{'type':'integer'}}}"]);
-    table.send_bytes(r#"{"schema":{"type":"struct","fields":[{"field":"id","type":"int64"}]},"payload":{"id":1}}"#);
+    for payload in ["null", r#"{"id":1}"#] {
+        table.send_bytes(format!(
+            r#"{{"schema":{{"type":"struct","fields":[{{"field":"id","type":"int64"}}]}},"payload":{payload}}}"#
+        ));
+    }
     table.send_bytes(r#"{"id":2}"#);
-    assert_eq!(table.values(), json!([{"id": 1}, {"id": 2}]));
+    let rows = table.values();
+    assert!(rows[0]["_error"].is_string(), "{rows}");
+    assert_eq!([&rows[1], &rows[2]], [&json!({"id": 1}), &json!({"id": 2})]);
 }

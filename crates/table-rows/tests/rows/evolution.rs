@@ -799,3 +799,20 @@ fn a_deleted_version_between_two_compared_ones_keeps_their_rename() {
     }
     assert_eq!((table.columns(), table.writer.mapping().split_columns()), ("mail string, city string".to_owned(), 0));
 }
+
+#[test]
+fn an_undeclared_name_counts_only_for_its_own_object() {
+    let object =
+        |properties: &str| format!("{{'type':'object','properties':{{'n':{{'type':'integer'}}{properties}}}}}");
+    let version =
+        |outer: &str, inner: &str| object(&format!(",'items':{{'type':'array','items':{}}}{outer}", object(inner)));
+    let id = ",'id':{'type':'integer'}";
+    for (outer, inner, splits) in [(id, "", 0), ("", id, 1)] {
+        let mut table = Table::of(Format::Json, &[version("", "")]);
+        table.send_bytes(r#"{"items":[{"n":1,"id":2}]}"#);
+        table.register(Format::Json, &version(outer, inner));
+        table.commit();
+        table.send_bytes(r#"{"n":1}"#);
+        assert_eq!(table.writer.mapping().split_columns(), splits, "{outer}, {inner}");
+    }
+}

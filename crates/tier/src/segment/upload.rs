@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use chronik_log::batch::batches;
+use chronik_log::batch::{ValidBatch, batches};
 use chronik_log::records::trim_filler;
 use chronik_log::{PartitionLog, ReadError, ReadRequest};
 use chronik_state::ids::{Offset, TimestampMs};
@@ -226,7 +226,14 @@ impl Writer<'_> {
         // The chunk's checksum would vouch for any damage since the log's last verification, and all replicas delete their copies by it.
         let mut next_offset = offset;
         for batch in batches(&self.part[position..]) {
-            let Ok(valid) = batch.and_then(|batch| batch.verify()) else {
+            // A batch's checksum leaves out its base offset and its epoch. The first batch may begin before the chunk.
+            let is_in_place = |valid: &ValidBatch<'_>| {
+                let base_offset = valid.base_offset();
+                let follows = base_offset == next_offset
+                    || (next_offset == offset && (base_offset..=valid.last_offset()).contains(&offset));
+                follows && log.epoch_at(base_offset).is_none_or(|epoch| epoch == valid.leader_epoch())
+            };
+            let Some(valid) = batch.and_then(|batch| batch.verify()).ok().filter(is_in_place) else {
                 log.note_damaged_batch(next_offset, now_ms);
                 return Err(TierError::DamagedBatch(next_offset));
             };
