@@ -90,7 +90,7 @@ fn needs_consent(segments: usize) -> Problem {
         .why("their records can be lost for good, so they are given up only with --accept-data-loss")
         .fix(
             "if another replica or the object store has the records, start the node: it copies them. Otherwise put the files \
-             back from a backup, or repeat the command with --accept-data-loss",
+             back from a backup, or repeat the command with --accept-data-loss. An old file of a compacted topic brings deleted keys back",
         )
 }
 

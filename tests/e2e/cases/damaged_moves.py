@@ -55,6 +55,21 @@ def a_lower_replication_factor_waits_for_the_repair_of_unread_damage(cx):
     equal([message.value() for message in consume(cx.consumer(), topic, len(MANY_VALUES))], MANY_VALUES)
 
 
+@case(nodes=3, only_chronik=True, timeout_s=400)
+def a_leader_finds_the_damage_that_its_new_replica_refuses(cx):
+    cluster = cx.new_cluster(storage={"scrub_rate": "0B"}).start()
+    topic = written_topic(cx, [3])
+    cluster[3].stop(), cluster[3].start()
+    # The leader trusts this read for five minutes.
+    equal([message.value() for message in consume(cx.consumer(), topic, len(VALUES))], VALUES)
+    [path] = [path for path in (cluster[3].data_dir / "topics").rglob("*.log") if VALUES[1] in path.read_bytes()]
+    with path.open("r+b") as file:
+        file.seek(path.read_bytes().index(VALUES[1]))
+        file.write(b"the BROKEN value")
+    commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", "3,1", "--no-wait")
+    wait_for_problem(cx, "DAMAGED_REPLICAS")
+
+
 def damage_during_a_move(cx, node_id, *ending):
     """Damages a replica while a move from node 3 waits for node 2, and node 1 has its copy. Then it ends the move."""
     cluster = cx.new_cluster(storage={"scrub_rate": "0B"}).start()
