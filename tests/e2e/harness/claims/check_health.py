@@ -7,6 +7,7 @@ from harness.claims.verdicts import FalseClaim, hold
 # Longer than a failover, and than the time for which a hanging disk may go unnoticed.
 SERVICE_GRACE_S = 40
 RECOVERY_GRACE_S = 60
+COLUMN_FLAWS = ("two columns for one field", "a column that may mix two fields")
 
 
 def recovery(world):
@@ -17,6 +18,7 @@ def recovery(world):
         if ended := [node for node in world.nodes if not node.running()]:
             raise FalseClaim("a node ends", "a node without a trouble keeps running", ended[0].log_tail(6))
         status = world.status()
+        acknowledge_columns(world, status)
         lasting = status.about("TABLE") if model.has_stray_table or any(table.is_disturbed for table in model.tables.values()) else []
         lasting += status.about("GAP") if model.may_have_gap else []
         lasting += status.damage_notes(any) if model.is_damaged else []
@@ -27,6 +29,14 @@ def recovery(world):
 
     if not world.troubles:
         hold(observe, RECOVERY_GRACE_S)
+
+
+def acknowledge_columns(world, status):
+    """An operator accepts the report of a field with another type or number, and the table's rows are compared again."""
+    examples = {example for problem in status.about("TABLE") for example in problem["examples"]}
+    for name, table in world.model.tables.items():
+        if table.topic.format.has_moved_field and examples & {f"{name} has {flaw}" for flaw in COLUMN_FLAWS}:
+            world.run("table", "resume", name)
 
 
 def service(world):

@@ -16,7 +16,7 @@ NAMES = ("city", "email", "nick", "phone", "street", "title", "team", "zone")
 class Text:
     """Values without a schema."""
 
-    kind = None
+    kind, has_moved_field = None, False
 
     def value(self, draw):
         text = f"text {draw.getrandbits(40)}"
@@ -27,7 +27,11 @@ class Typed:
     """`fields` has the names and types of the newest version, which producers use, and `schema_id` its ID."""
 
     def __init__(self):
-        self.fields, self.schema_id = list(self.first_fields), None
+        self.fields, self.schema_id, self.has_moved_field = list(self.first_fields), None, False
+
+    def moves_field(self, fields):
+        """Returns whether a next version gives a table a reason to report its columns."""
+        return any(dict(fields)[name] == "double" != kind for name, kind in self.fields)
 
     def evolved(self, draw):
         """Returns the fields of a next version, with one more at any position."""
@@ -71,6 +75,9 @@ class Protobuf(Typed):
     def schema(self, fields):
         members = " ".join(f"{kind} {name} = {number};" for number, (name, kind) in enumerate(fields, 1))
         return f'syntax = "proto3"; message Event {{ {members} }}'
+
+    def moves_field(self, fields):
+        return fields[: len(self.fields)] != self.fields
 
     def encoded(self, fields):
         members = (wire.uvarint(number << 3 | 2) + wire.uvarint(len(text)) + text.encode() for number, text in enumerate(fields.values(), 1))

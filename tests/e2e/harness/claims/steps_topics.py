@@ -65,6 +65,7 @@ def register(world, topic, fields):
     body = {"schema": topic.format.schema(fields), "schemaType": topic.format.kind}
     status, answer = Registry(world.sound_nodes()[0]).answer("POST", f"/subjects/{topic.name}-value/versions", body)
     if status == 200:
+        topic.format.has_moved_field |= topic.format.moves_field(fields)
         topic.format.fields, topic.format.schema_id = fields, answer["id"]
     return status == 200
 
