@@ -4,6 +4,7 @@ from harness.claims import check_tables
 from harness.claims.steps import is_calm, step
 from harness.claims.steps_topics import FAST_MS, SLOW_MS, traffic
 from harness.claims.verdicts import FalseClaim, within
+from harness.commands import UNREACHABLE
 
 
 def live_tables(world):
@@ -31,6 +32,8 @@ def rebuild(world, draw):
     world.note(f"rebuild the table {table.topic.name}")
     set_interval(world, table, is_slow=False)
     ended = world.run("table", "rebuild", table.topic.name, "--yes")
+    if ended.code == UNREACHABLE:
+        raise FalseClaim("a table cannot be rebuilt", f"the status is {world.status()}", ended.error)
     table.spare_deleted()
     if ended.code == 0:
         table.is_excused = False

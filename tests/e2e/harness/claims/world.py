@@ -163,6 +163,8 @@ class World:
     def run(self, *arguments, bootstrap=None, file=None):
         """Runs a command with the file of a node, another `file`, or none if that is `False`."""
         arguments += () if file is False else ("-c", file or self.sound_nodes()[0].file)
+        # With brokers, a command ignores the HTTP address in the file, and would ask the default port.
+        bootstrap = False if arguments[0] == "table" else bootstrap
         try:
             return commands.run(self, *arguments, code=None, bootstrap=bootstrap, timeout_s=150 * PATIENCE)
         except subprocess.TimeoutExpired:
