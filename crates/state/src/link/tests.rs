@@ -93,6 +93,7 @@ fn assert_refused<T: core::fmt::Debug>(result: Result<T, MetadataError>, text: &
 fn the_ids_of_a_topic_from_a_third_cluster_are_foreign_unless_its_registry_came_along() {
     for (own, of_registry, is_foreign) in [
         ("", "", false),
+        ("chronik.table.subjects=(foreign-ids)", "", true),
         ("chronik.mirror.origin=south", "", true),
         ("chronik.mirror.origin=south", "chronik.mirror.origin=north", true),
         ("chronik.mirror.origin=south", "chronik.mirror.origin=south", false),
