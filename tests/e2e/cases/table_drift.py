@@ -42,11 +42,15 @@ def a_renamed_key_column_stops_a_table_of_debezium(cx):
 def a_value_beside_its_schema_is_a_bad_row(cx):
     topic, schema = cx.topic(1, UPSERT), {"type": "object", "properties": {"n": {"type": "integer"}}}
     Registry(cx.broker).register(f"{topic}-value", json.dumps(schema), schemaType="JSON")
-    values = {"wrapped": body("text"), "empty": "{}", "unchanged": json.dumps({"n": 1, "more": PLACEHOLDER}), "wider": '{"n":2,"more":"text"}'}
+    values = {"other": '{"body":"text"}', "empty": "{}", "unchanged": json.dumps({"n": 1, "more": PLACEHOLDER}), "wider": '{"n":2,"more":"text"}'}
     send(cx, topic, values.items())
     equal(until(cx.broker, topic, rows=4)["bad_rows"], 2)
     rows = {row["_key"]: (row["n"], bool(row["_error"])) for row in Readers.of(cx.broker).pyiceberg(topic)}
-    equal(rows, {b"wrapped": (None, True), b"empty": (None, False), b"unchanged": (1, True), b"wider": (2, False)})
+    equal(rows, {b"other": (None, True), b"empty": (None, False), b"unchanged": (1, True), b"wider": (2, False)})
+    # Connect's JSON has a schema of its own.
+    send(cx, topic, [("wrapped", body("text"))])
+    equal(until(cx.broker, topic, rows=5)["bad_rows"], 2)
+    equal([row["body"] for row in Readers.of(cx.broker).pyiceberg(topic) if row["_key"] == b"wrapped"], ["text"])
 
 
 @case(**OWN)

@@ -136,7 +136,10 @@ pub(super) async fn has_last_copy(worker: &Worker, partition: &Arc<Partition>, t
     // The follower reads the other segments only once its known loss has ended.
     checks.sort_by_key(|check| Some(check.offset) != known);
     for mut wanted in checks {
-        wanted.missed_offset = worker.checks.missed_offset(partition.id, &wanted.segment);
+        // A check ends at its first loss, so a missed record that the follower lacks would hide its own.
+        let missed_offset = worker.checks.missed_offset(partition.id, &wanted.segment);
+        wanted.missed_offset =
+            missed_offset.filter(|missed| (wanted.offset..partition.log.log_end_offset()).contains(missed));
         let check = Check { partition: Arc::clone(partition), tiered: Arc::clone(tiered), wanted };
         match check.run_and_note(worker).await {
             Ok(false) => {}
@@ -220,6 +223,7 @@ impl Check {
                 }
             });
         });
+        worker.checks.added.notify_one();
         update_board(worker, log);
         // The status has one error for a partition, and a last copy comes first.
         if let Finding::Lost(lost) = finding
