@@ -60,14 +60,10 @@ impl World {
         ensure(wrong.is_none(), || format!("tiered records are acknowledged: not {wrong:?}"))
     }
 
-    pub(super) fn check_uploads(&self) -> Result<(), String> {
-        let log = tiered(self.controller.image());
-        let sealed_end = self.leader().and_then(|leader| self.files(leader).pop()).map_or(0, |file| file.end_offset);
-        ensure(log.end_offset() >= sealed_end, || format!("uploads catch up: not to offset {sealed_end}"))
-    }
-
-    pub(super) fn check_garbage(&self, store: usize) -> Result<(), String> {
+    pub(super) fn check_at_rest(&self, store: usize) -> Result<(), String> {
         let (log, directories) = (tiered(self.controller.image()), self.stores[store].directories());
+        let sealed_end = self.leader().and_then(|leader| self.files(leader).pop()).map_or(0, |file| file.end_offset);
+        ensure(log.end_offset() >= sealed_end, || format!("uploads catch up: not to offset {sealed_end}"))?;
         let generation = self.controller.image().tier().generation(LOG.topic).unwrap_or(0);
         let mut live = BTreeSet::from_iter(log.segments_from(0).map(|segment| (generation, segment.id)));
         // The store may have lost all objects of a segment.

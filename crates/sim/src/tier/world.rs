@@ -84,13 +84,10 @@ impl World {
         self.switch_tiering(true);
         self.elect(leadership(self.controller.image()).map_or(0, |(leader, _)| leader));
         self.steps(HEALING_STEPS)?;
-        self.check_uploads()?;
-        // Each upload can leave garbage, so the collector's time begins after the last one.
-        self.steps(HEALING_STEPS / 4)?;
-        self.check_garbage(store)?;
+        self.check_at_rest(store)?;
         self.commit(&[Record::RemoveTopic(RemoveTopicRecord { topic_id: LOG.topic })]);
         self.steps(HEALING_STEPS / 4)?;
-        self.check_garbage(store)
+        self.check_at_rest(store)
     }
 
     pub(super) fn note(&mut self, event: &'static str, details: &dyn Debug) {
