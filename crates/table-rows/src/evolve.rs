@@ -3,6 +3,7 @@
 //! Columns are only added, renamed or widened. So every file that was written stays valid, and no field ID is used twice.
 
 use std::collections::HashSet;
+use std::mem;
 
 use chronik_iceberg::{Field as Column, Type as ColumnType};
 use chronik_schema::{Field, RecordError, Struct, Type};
@@ -33,17 +34,9 @@ pub(crate) struct Source<'a> {
 
 /// Returns the new mapping and the plan. An error makes the records of the schema bad rows.
 pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping, Step), RecordError> {
-    let Mapping {
-        mut fields,
-        last_column_id,
-        origins,
-        schemas,
-        inherited,
-        inherited_renames,
-        ranks,
-        undeclared,
-        inherited_properties,
-    } = mapping.clone();
+    let mut rest = mapping.clone();
+    let (mut fields, origins) = (mem::take(&mut rest.fields), mem::take(&mut rest.origins));
+    let last_column_id = mapping.last_column_id;
     let mut evolver =
         Evolver { source, last_column_id, origins, before: mapping, parent: String::new(), parent_id: ROOT_ID };
     let mut step = through_optional(source.tree, |tree| {
@@ -52,15 +45,10 @@ pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping,
     let (added, kept): (Vec<_>, Vec<_>) = fields.into_iter().partition(|field| field.id > last_column_id);
     let (own, fixed) = kept.split_at(kept.iter().position(|field| field.id == PARTITION_FIELD_ID).unwrap_or(0));
     let mut evolved = Mapping {
-        schemas,
-        inherited,
-        inherited_renames,
-        ranks,
-        undeclared,
-        inherited_properties,
         fields: [own, &added, fixed].concat(),
         last_column_id: evolver.last_column_id,
         origins: evolver.origins,
+        ..rest
     };
     if let Some(last_used) = source.last_used_column_id {
         let ids = HashSet::<i32>::from_iter(evolved.fields.iter().flat_map(ids_of));
@@ -196,7 +184,7 @@ impl Evolver<'_> {
                 column.name.clear();
                 unnamed.push(column.id);
             }
-            let parent = std::mem::replace(&mut self.parent, key);
+            let parent = mem::replace(&mut self.parent, key);
             steps[position] = self.fill(column, &field.kind, depth)?;
             self.parent = parent;
         }
@@ -352,7 +340,7 @@ impl Evolver<'_> {
         }
         let (action, children) = match (&mut column.kind, shape(kind)) {
             (ColumnType::Struct(columns), Shape::Members(members)) => {
-                let outer_id = std::mem::replace(&mut self.parent_id, column.id);
+                let outer_id = mem::replace(&mut self.parent_id, column.id);
                 let steps = self.members(columns, members, depth + 1)?;
                 self.parent_id = outer_id;
                 (Action::Struct, steps)

@@ -34,6 +34,15 @@ def uploaded(cx, store, segments, replicas=None):
     return topic
 
 
+def only_in_a_directory(cx):
+    """Returns a store with three segments, and a node that has deleted them."""
+    store = Directory(cx)
+    node, topic = single_node(cx, store), uploaded(cx, store, 3)
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
+    return store, node
+
+
 def index_of(part):
     return part.rsplit("/", 1)[0] + "/index"
 
@@ -269,10 +278,7 @@ def a_follower_with_a_last_copy_waits_at_a_gap_in_the_store(cx):
 
 @case(SETTINGS, fresh=True, only_chronik=True, timeout_s=400)
 def the_leader_finds_each_lost_part_that_nobody_reads(cx):
-    store = Directory(cx)
-    node, topic = single_node(cx, store), uploaded(cx, store, 3)
-    topic.alter(KEEPS_NOTHING)
-    topic.until_tiered()
+    store, node = only_in_a_directory(cx)
     intact = {part: store.read(part) for part in (object_with(store, 50), object_with(store, 250))}
     for part in intact:
         store.delete(part)
@@ -284,10 +290,7 @@ def the_leader_finds_each_lost_part_that_nobody_reads(cx):
 
 @case(SETTINGS, fresh=True, only_chronik=True, timeout_s=400)
 def the_leader_reads_a_directory_and_its_advice_names_the_intact_records(cx):
-    store = Directory(cx)
-    node, topic = single_node(cx, store), uploaded(cx, store, 3)
-    topic.alter(KEEPS_NOTHING)
-    topic.until_tiered()
+    store, node = only_in_a_directory(cx)
     overwrite(store, part := object_with(store, 250))
     eventually(lambda: part in problem(node, "TIER_FAILING"), "the status names the object", timeout_s=90)
     assert f"also deletes the {int(part.split('/')[-2].split('-')[0])} offsets before the loss" in problem(node, "TIER_FAILING")

@@ -183,7 +183,7 @@ pub(super) async fn guard_untyped_tables(
     (!names.is_empty()).then(|| {
         format!(
             "the table of {}, because this cluster lacks the schemas that give its columns. Restore {SCHEMAS_TOPIC} or import them, \
-             and set {TABLE_CONFIG} again",
+             and set {TABLE_CONFIG} again. A renamed topic first needs ORIGINAL-value in {SUBJECTS_CONFIG}",
             listed("topic", &names)
         )
     })

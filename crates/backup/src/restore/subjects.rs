@@ -49,12 +49,10 @@ pub(super) fn warn_of_validation(topics: &[Topic], observer: &dyn Observer) {
 
 /// Names the renamed copies of mirrors with a table. The copy of a registry has the subjects of the source, without a link's prefix.
 pub(super) fn warn_of_mirrors(contents: &Contents, observer: &dyn Observer) {
-    let is_mirror =
-        |name: &str| contents.state.records.iter().any(|it| it.kind == SavedRecord::MIRROR && it.topic == name);
-    for topic in
-        contents.topics.iter().filter(|topic| topic.configs.contains_key(TABLE_CONFIG) && is_mirror(SCHEMAS_TOPIC))
-    {
-        if let Some(original) = original_name(topic).filter(|original| is_mirror(original)) {
+    let mirrors = contents.state.records.iter().filter(|record| record.kind == SavedRecord::MIRROR);
+    let mirrors = BTreeSet::from_iter(mirrors.map(|record| record.topic.as_str()));
+    for topic in contents.topics.iter().filter(|topic| has_table(topic) && mirrors.contains(SCHEMAS_TOPIC)) {
+        if let Some(original) = original_name(topic).filter(|original| mirrors.contains(original)) {
             observer.remark(&harmless(&format!(
                 "note: if the link of `{original}` has a prefix, the table of `{}` lacks its subject: add SOURCE_TOPIC-value to \
                  {SUBJECTS_CONFIG}, and run `table rebuild`",
@@ -64,14 +62,17 @@ pub(super) fn warn_of_mirrors(contents: &Contents, observer: &dyn Observer) {
     }
 }
 
+fn has_table(topic: &Topic) -> bool {
+    topic.configs.get(TABLE_CONFIG).and_then(|mode| Mode::of_config(mode)).is_some()
+}
+
 fn original_name(topic: &Topic) -> Option<&str> {
     topic.configs.get(RESTORE_CONFIG)?.split(' ').next().filter(|name| *name != topic.name)
 }
 
 /// Returns `None` if the saved value stays.
 fn subjects_of(topic: &Topic, is_foreign: bool) -> Option<String> {
-    let has_table = topic.configs.get(TABLE_CONFIG).and_then(|mode| Mode::of_config(mode)).is_some();
-    let own = original_name(topic).filter(|_| has_table).map(|original| format!("{original}-value"));
+    let own = original_name(topic).filter(|_| has_table(topic)).map(|original| format!("{original}-value"));
     let mark = (is_foreign || has_foreign_ids_mark(&topic.configs)).then_some(FOREIGN_IDS_MARK);
     let others = subjects(topic.configs.get(SUBJECTS_CONFIG).map_or("", String::as_str));
     (own.is_some() || is_foreign)
