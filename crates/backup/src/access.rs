@@ -31,13 +31,14 @@ pub(super) async fn read_users(cluster: &Cluster) -> Result<Vec<Credential>, Err
     check("export the users", response.error_code, response.error_message.as_deref())?;
     let users = StoredUsers::from_fields(&response.unknown_tagged_fields)
         .or(response.results.is_empty().then(Default::default));
-    let saved = |StoredCredential { user, mechanism, iterations, salt, stored_key, server_key }| Credential {
+    let saved = |StoredCredential { user, mechanism, iterations, salt, stored_key, server_key, is_super_user }| Credential {
         user,
         mechanism,
         iterations,
         salt,
         stored_key,
         server_key,
+        is_super_user,
     };
     Ok(users.ok_or(Error::CredentialsRefused)?.credentials.into_iter().map(saved).collect())
 }
@@ -45,13 +46,14 @@ pub(super) async fn read_users(cluster: &Cluster) -> Result<Vec<Credential>, Err
 pub(super) async fn restore_users(cluster: &Cluster, saved: &[Credential]) -> Result<(), Error> {
     // The credentials of a user travel together, because the cluster leaves an existing user alone.
     for users in saved.chunk_by(|a, b| a.user == b.user).collect::<Vec<_>>().chunks(ITEMS_PER_REQUEST) {
-        let stored = |Credential { user, mechanism, iterations, salt, stored_key, server_key }| StoredCredential {
+        let stored = |Credential { user, mechanism, iterations, salt, stored_key, server_key, .. }| StoredCredential {
             user,
             mechanism,
             iterations,
             salt,
             stored_key,
             server_key,
+            is_super_user: None,
         };
         import_users(cluster, users.concat().into_iter().map(stored).collect()).await?;
     }
@@ -64,34 +66,34 @@ pub(super) async fn missing_users<'a>(cluster: &Cluster, saved: &'a [Credential]
     Ok(Vec::from_iter(BTreeSet::from_iter(saved.filter(|user| !live.contains(*user)))))
 }
 
-/// Returns the saved users that have another password in the cluster, or the same one with another salt.
-pub(super) async fn differing_users<'a>(cluster: &Cluster, saved: &'a [Credential]) -> Result<Vec<&'a str>, Error> {
-    let live = read_users(cluster).await?;
-    let live = BTreeMap::from_iter(live.chunk_by(|a, b| a.user == b.user).map(|own| (&own[0].user, own)));
-    let differing =
-        saved.chunk_by(|a, b| a.user == b.user).filter(|own| live.get(&own[0].user).is_some_and(|live| live != own));
-    Ok(differing.map(|own| own[0].user.as_str()).collect())
-}
-
-pub(super) async fn user_names(cluster: &Cluster) -> Result<BTreeSet<String>, Error> {
+async fn user_names(cluster: &Cluster) -> Result<BTreeSet<String>, Error> {
     let request = message!(DescribeUserScramCredentialsRequest { users: None });
     let response = cluster.ask(To::Any, &request, USERS, |_| 0).await?;
     check("list the users", response.error_code, response.error_message.as_deref())?;
     Ok(response.results.iter().map(|found| found.user.to_string()).collect())
 }
 
-/// An import of no user needs the same rights, and changes nothing. Returns the `saved` users that the cluster knows only from its
-/// configuration, which gives them a password or all rights.
-pub(super) async fn check_users<'a>(cluster: &Cluster, saved: &'a [Credential]) -> Result<Vec<&'a str>, Error> {
-    let configured = import_users(cluster, Vec::new()).await?;
-    if !saved.iter().any(|credential| configured.contains(&credential.user)) {
-        return Ok(Vec::new());
-    }
-    Ok(missing_users(cluster, saved).await?.into_iter().filter(|user| configured.contains(*user)).collect())
+/// An import of no user needs the same rights, and changes nothing.
+pub(super) async fn check_users(cluster: &Cluster) -> Result<(), Error> {
+    import_users(cluster, Vec::new()).await.map(drop)
 }
 
-/// Returns the names in the response.
-async fn import_users(cluster: &Cluster, credentials: Vec<StoredCredential>) -> Result<BTreeSet<String>, Error> {
+/// Returns the `saved` users that the cluster knows only from its configuration, which gives them a password or all rights.
+/// Each comes with whether it is a super user.
+pub(super) async fn configured_users<'a>(
+    cluster: &Cluster,
+    saved: &'a [Credential],
+) -> Result<BTreeMap<&'a str, Option<bool>>, Error> {
+    let configured = import_users(cluster, Vec::new()).await?;
+    if !saved.iter().any(|credential| configured.contains_key(&credential.user)) {
+        return Ok(BTreeMap::new());
+    }
+    let missing = missing_users(cluster, saved).await?.into_iter();
+    Ok(missing.filter_map(|user| Some((user, *configured.get(user)?))).collect())
+}
+
+/// Returns the users in the response, with whether each is a super user.
+async fn import_users(cluster: &Cluster, credentials: Vec<StoredCredential>) -> Result<BTreeMap<String, Option<bool>>, Error> {
     let unknown_tagged_fields = StoredUsers { credentials }.to_fields();
     let request = message!(AlterUserScramCredentialsRequest { unknown_tagged_fields });
     let response = cluster.ask(To::Any, &request, USERS, |_| 0).await?;
@@ -99,7 +101,7 @@ async fn import_users(cluster: &Cluster, credentials: Vec<StoredCredential>) -> 
     let result = response.results.first().ok_or(Error::CredentialsRefused)?;
     check("restore the users", result.error_code, result.error_message.as_deref())?;
     let named = StoredUsers::from_fields(&response.unknown_tagged_fields).unwrap_or_default();
-    Ok(named.credentials.into_iter().map(|credential| credential.user).collect())
+    Ok(named.credentials.into_iter().map(|credential| (credential.user, credential.is_super_user)).collect())
 }
 
 pub(super) async fn restore_acls(cluster: &Cluster, saved: &Contents, observer: &dyn Observer) -> Result<(), Error> {

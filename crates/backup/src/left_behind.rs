@@ -8,7 +8,6 @@ use chronik_operations::acls::{known_acl, read_stored};
 use chronik_operations::configs::TOPIC;
 use chronik_operations::epochs::{self, Question};
 use chronik_operations::quotas::read_quotas;
-use chronik_state::access::acl::Permission;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_tier::backup::{Contents, Topic};
 
@@ -125,26 +124,6 @@ async fn restored_ends<'a>(
     let (keys, questions): (Vec<_>, Vec<_>) = asked.into_iter().unzip();
     let answers = keys.into_iter().zip(epochs::ask(cluster, &questions).await);
     answers.filter_map(|(key, answer)| Some((key, answer.ok()??.end_offset))).collect()
-}
-
-/// Returns the users of the cluster, and the principals of its Allow ACLs, that the `saved` point lacks. An older backup may
-/// have brought them back.
-pub(super) async fn further_access(cluster: &Cluster, saved: &Contents) -> Vec<String> {
-    let mut principals = BTreeSet::new();
-    if !saved.users.is_empty() {
-        let mut users = access::user_names(cluster).await.unwrap_or_default();
-        saved.users.iter().for_each(|credential| _ = users.remove(&credential.user));
-        principals.extend(users.into_iter().map(|user| format!("User:{user}")));
-    }
-    if !saved.acls.is_empty()
-        && let Ok((live, _)) = read_stored(cluster).await
-    {
-        let saved = BTreeSet::from_iter(saved.acls.iter().filter_map(known_acl));
-        let further =
-            live.iter().filter_map(known_acl).filter(|acl| acl.permission == Permission::Allow && !saved.contains(acl));
-        principals.extend(further.map(|acl| acl.principal));
-    }
-    Vec::from_iter(principals)
 }
 
 /// Returns the names of the `saved` topics that a restore into the cluster has begun and not finished.

@@ -24,6 +24,7 @@ pub mod delete;
 pub mod dispute;
 mod error;
 pub mod follow;
+mod gains;
 mod hidden;
 mod lease;
 mod left_behind;

@@ -22,7 +22,7 @@ use crate::error::Error;
 use crate::progress::Observer;
 use crate::schemas::is_registry;
 use crate::successor;
-use crate::{dispute, left_behind};
+use crate::{dispute, gains, left_behind};
 
 /// An automatic restore warns of a journal whose last entry is older.
 const RECENT_MS: i64 = 3_600_000;
@@ -97,13 +97,15 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
         )));
     }
     let unfinished = BTreeSet::from_iter(unfinished.into_iter().map(str::to_owned));
-    let further = left_behind::further_access(cluster, &saved).await;
-    if !further.is_empty() {
-        observer.remark(&harmless(&format!(
-            "warning: {found}, whose last point lacks the login or some ACLs of {}. If an older backup has brought them back, remove \
-             them. That backup has the older passwords too",
-            listed("principal", &Vec::from_iter(further.iter().map(String::as_str)))
-        )));
+    match gains::of_cluster(cluster, &saved).await {
+        Ok(gains) if gains.is_empty() => {}
+        Ok(gains) => observer.remark(&harmless(&format!(
+            "warning: {found}, and this cluster has {}, which its last point lacks. If an older backup has brought that back, revoke it",
+            gains::describe(&gains)
+        ))),
+        Err(error) => observer.remark(&harmless(&format!(
+            "warning: {found}, whose users and ACLs were not compared with those of this cluster: {error}"
+        ))),
     }
     let parts = left_behind::parts(cluster, &metadata, &saved).await;
     let (tables_url, mut saved) = (saved.state.tables_url, saved.topics);

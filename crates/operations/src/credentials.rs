@@ -52,7 +52,7 @@ pub async fn verifiers(cluster: &Cluster) -> Option<Verifiers> {
     let response = cluster.ask(To::Any, &request, VERSIONS, |_| 0).await.ok()?;
     let mut verifiers = Verifiers::new();
     for stored in StoredUsers::from_fields(&response.unknown_tagged_fields)?.credentials {
-        let StoredCredential { user, mechanism, iterations, salt, stored_key, server_key } = stored;
+        let StoredCredential { user, mechanism, iterations, salt, stored_key, server_key, .. } = stored;
         let hash = Hash::ALL.into_iter().find(|hash| *hash as i32 == mechanism)?;
         verifiers.entry(user).or_default().push((hash, Verifier { salt, iterations, stored_key, server_key }));
     }

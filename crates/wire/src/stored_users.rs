@@ -38,6 +38,9 @@ pub struct StoredCredential {
     pub stored_key: Vec<u8>,
     #[prost(bytes = "vec", tag = "6")]
     pub server_key: Vec<u8>,
+    /// In a response, by the configuration of the node that answers.
+    #[prost(bool, optional, tag = "7")]
+    pub is_super_user: Option<bool>,
 }
 
 impl StoredUsers {

@@ -445,18 +445,54 @@ def a_recovery_names_the_users_that_differ_from_the_saved_ones(cx):
     cx.broker.start()
     security.add_user("alice"), security.add_user("eve")
     error = " ".join(run_as(cx, security, ADMIN, "backup restore").error.split())
-    assert "of principal `User:eve` that the backup lacks" in error and "own password of user `alice`, which" in error, error
+    assert "keeps the login of user `eve`, and another password of user `alice`, which the backup lacks" in error, error
+
+
+def refused(cx, security, line):
+    return " ".join(run_as(cx, security, ADMIN, line, code=REFUSED).error.split())
 
 
 @case(fresh=True, only_chronik=True)
-def the_recovery_from_an_earlier_backup_names_later_revocations(cx):
-    security = start_secured(cx)
+def the_recovery_from_an_earlier_backup_undoes_no_revocation_unasked(cx):
+    security = start_secured(cx, acl={"enabled": True})
     security.add_user("alice"), security.add_user("bob")
+    run_as(cx, security, ADMIN, "topic create pay")
+    run_as(cx, security, ADMIN, "acl add --user alice --producer --topic pay")
     first = json.loads(run_as(cx, security, ADMIN, "backup create -o json").out)["backup"]
+    security.add_user("carol")
+    second = json.loads(run_as(cx, security, ADMIN, "backup create -o json").out)["backup"]
     run_as(cx, security, ADMIN, "user delete bob --yes")
+    run_as(cx, security, ADMIN, "acl remove --user alice --yes")
     last = json.loads(run_as(cx, security, ADMIN, "backup create -o json").out)["backup"]
     destroy(cx, security.nodes)
     cx.broker.start()
-    assert "later changes" not in run_as(cx, security, ADMIN, f"backup restore --backup {last} --dry-run").error
-    error = " ".join(run_as(cx, security, ADMIN, f"backup restore --backup {first}").error.split())
-    assert f"backup {last} has later changes to the credentials of user `bob`," in error, error
+    assert "revocations" not in run_as(cx, security, ADMIN, f"backup restore --backup {last} --dry-run").error
+    error = refused(cx, security, f"backup restore --backup {first}")
+    assert f"backup {last} shows later revocations, and the restore brings back the login of user `bob`" in error, error
+    error = refused(cx, security, f"backup restore --backup {first} --skip users")
+    assert "brings back permissions of principal `User:alice`" in error, error
+    assert "bob" not in run_as(cx, security, ADMIN, "user list").out
+    run_as(cx, security, ADMIN, f"backup restore --backup {second} --allow-wider-access")
+
+    # The operator gives that restore up, and takes the last backup.
+    run_as(cx, security, ADMIN, "topic delete pay --yes")
+    error = refused(cx, security, f"backup restore --backup {last}")
+    assert "keeps the login of user `bob`" in error and "an earlier restore may have added that" in error, error
+    run_as(cx, security, ADMIN, "user delete bob --yes")
+    run_as(cx, security, ADMIN, "acl remove --user alice --yes")
+    run_as(cx, security, ADMIN, f"backup restore --backup {last}")
+
+
+@case(fresh=True, only_chronik=True)
+def a_saved_user_does_not_become_a_super_user_unasked(cx):
+    security = start_secured(cx, acl={"enabled": True})
+    security.add_user("ops")
+    run_as(cx, security, ADMIN, "backup create")
+    destroy(cx, security.nodes)
+    cx.broker.tables["acl"]["super_users"] = "User:ops"
+    cx.broker.start()
+    error = refused(cx, security, "backup restore")
+    assert "the saved password of user `ops` would get all rights" in error, error
+    assert "ops" not in run_as(cx, security, ADMIN, "user list").out
+    security.add_user("ops")
+    assert "all rights" not in run_as(cx, security, ADMIN, "backup restore").error

@@ -3,13 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_tier::backup::journal::{Entry, StoredEntry};
-use chronik_tier::backup::{Contents, Manifest, Repository, Summary, Topic};
+use chronik_tier::backup::{Contents, Manifest, Topic};
 use chronik_units::text::{harmless, listed};
 
-use crate::catalogue::{Catalogue, id_at};
-use crate::chain::Chain;
-use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
 
@@ -93,52 +89,6 @@ impl Changes {
         self.warnings.iter().for_each(|warning| observer.remark(&harmless(warning)));
         self.lacks.clone()
     }
-}
-
-/// Names the users and ACLs that have changed after a point which an operator has chosen. It would undo a revocation.
-pub(super) async fn warn_of_later_access(
-    point: &Manifest,
-    options: &RestoreOptions,
-    repository: &Repository,
-    observer: &dyn Observer,
-) {
-    for part in [Part::Users, Part::Acls].into_iter().filter(|part| options.restores(*part) && has(point, *part)) {
-        let warning = match latest(&point.summary, part, repository).await {
-            Ok(None) => None,
-            Ok(Some((source, later))) => changed_part(part, &point.contents, &later).map(|what| {
-                format!("{source} has later changes to {what}, and the restore brings back the earlier ones")
-            }),
-            Err(error) => {
-                Some(format!("the restore cannot compare its {} with the last saved ones: {error}", part.name()))
-            }
-        };
-        warning
-            .into_iter()
-            .for_each(|text| observer.remark(&harmless(&format!("warning: {text}. Repeat any revocation"))));
-    }
-}
-
-/// Returns the last state of a part that the store has for the cluster of `point`, if that is later.
-async fn latest(point: &Summary, part: Part, repository: &Repository) -> Result<Option<(String, Contents)>, Error> {
-    let is_later = |id: &str, time_ms| id == point.cluster_id && time_ms > point.point_ms;
-    let (chain, catalogue) = (Chain::new(repository), Catalogue::load(repository).await?);
-    let with_part = catalogue.summaries.iter().filter(|other| other.skipped.iter().all(|name| name != part.name()));
-    let backup = with_part.filter(|other| is_later(&other.cluster_id, other.point_ms)).max_by_key(|it| it.point_ms);
-    let (_, StoredEntry { entry: Entry { head, skipped, .. }, .. }) = chain.last_readable().await?;
-    let is_last = is_later(&head.cluster_id, head.newest_ms) && backup.is_none_or(|it| it.point_ms <= head.newest_ms);
-    if let Some(number) = head.newest_number.filter(|_| is_last && !skipped.contains(part.name())) {
-        return Ok(Some(("the journal".to_owned(), chain.contents_at(number).await?)));
-    }
-    // The catalogue has no summary of a manifest that cannot be read.
-    let id = catalogue
-        .unreadable
-        .iter()
-        .map(|(id, _)| id)
-        .filter(|id| **id > id_at(point.point_ms))
-        .chain(backup.map(|it| &it.id))
-        .max();
-    let Some(id) = id else { return Ok(None) };
-    Ok(Some((format!("backup {id}"), repository.manifest(id).await?.contents)))
 }
 
 fn has(backup: &Manifest, part: Part) -> bool {

@@ -16,10 +16,9 @@ use chronik_units::text::{counted, harmless, listed};
 use super::maker::Maker;
 use super::readers;
 use super::skipped::has_skipped;
-use crate::access::{differing_users, missing_users, warn_of_unenforced};
+use crate::access::{missing_users, warn_of_unenforced};
 use crate::error::Error;
 use crate::hidden::denied_probes;
-use crate::left_behind::further_access;
 use crate::options::{Part, RestoreOptions};
 use crate::point::{id_of, parse_id};
 use crate::progress::Observer;
@@ -86,9 +85,6 @@ pub(super) async fn check(
     let resources = resources(contents, &metadata, &hidden, maker.may_have_revoked());
     let is_new =
         !maker.has_shared_topics() && options.is_whole() && acls.is_empty() && resources.other_topics.is_empty();
-    if options.is_whole() && options.automatic_number.is_none() && resources.other_topics.is_empty() {
-        Box::pin(warn_of_remains(cluster, contents, observer)).await;
-    }
     // An automatic restore finds no ACLs but those of its own earlier run.
     if !is_new && options.automatic_number.is_none() && !mode.is_unknown() {
         check_grants(options, contents, acls, &resources, observer)?;
@@ -101,28 +97,6 @@ pub(super) async fn check(
         }
     }
     Ok(copies)
-}
-
-/// Names the access in a cluster without other topics that differs from the saved one. An abandoned restore may have left it.
-async fn warn_of_remains(cluster: &Cluster, contents: &Contents, observer: &dyn Observer) {
-    let further = further_access(cluster, contents).await;
-    if !further.is_empty() {
-        observer.remark(&harmless(&format!(
-            "warning: this cluster has users or ACLs of {} that the backup lacks, and they stay. If an abandoned restore has left them, \
-             remove them",
-            listed("principal", &Vec::from_iter(further.iter().map(String::as_str)))
-        )));
-    }
-    let differing = match contents.users.is_empty() {
-        true => Vec::new(),
-        false => differing_users(cluster, &contents.users).await.unwrap_or_default(),
-    };
-    if !differing.is_empty() {
-        observer.remark(&harmless(&format!(
-            "warning: this cluster keeps its own password of {}, which may differ from the saved one. For that, run `user delete` before the restore",
-            listed("user", &differing)
-        )));
-    }
 }
 
 /// Returns a name for each set of topics that the user may not describe, by the present and the saved ACLs.

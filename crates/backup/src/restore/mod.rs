@@ -30,6 +30,7 @@ mod records;
 mod refusals;
 mod retention;
 mod retired;
+mod revocations;
 mod schema_ids;
 mod schema_versions;
 mod skipped;
@@ -105,9 +106,11 @@ pub async fn run(
         retention::warn_of_mirrors(&contents.topics, observer);
     }
     subjects::warn_of_validation(&contents.topics, observer);
-    Box::pin(refusals::check(options, cluster, &contents, &live, observer)).await?;
+    Box::pin(refusals::check(cluster, &contents, &live)).await?;
     let copies =
         Box::pin(exposure::check(options, cluster, (&summary, &contents, maker), (&saved, &live), observer)).await?;
+    let restore = revocations::Restore { options, cluster, summary: &summary, contents: &contents, maker, live: &live.protection, observer };
+    Box::pin(restore.check(repository)).await?;
     let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
     foreign_ids.announce(observer);
     if options.transfer.dry_run {

@@ -113,10 +113,6 @@ pub(super) async fn make(
     let mut names: BTreeMap<_, _> =
         manifest.contents.topics.iter().map(|topic| (topic.id.clone(), topic.name.clone())).collect();
     let maker = Box::pin(Maker::of(&manifest.summary, options, cluster, repository)).await?;
-    // The own cluster refuses such users and ACLs.
-    if !wants_last && maker != Maker::ThisCluster {
-        Box::pin(super::changes::warn_of_later_access(&manifest, asked, repository, observer)).await;
-    }
     if asked.backup.is_some() && asked.is_whole() && !has_until && maker != Maker::ThisCluster {
         Box::pin(warnings::of_later_journal(repository, &manifest.summary, observer)).await;
     }

@@ -10,11 +10,9 @@ use chronik_operations::refusal;
 use chronik_state::access::acl::{Acl, Acls, Operation, Permission, Resource};
 use chronik_state::metadata::CHRONIK_VERSION;
 use chronik_tier::backup::{Contents, Group, Topic};
-use chronik_units::text::{harmless, listed};
 
 use crate::error::Error;
-use crate::options::{Part, RestoreOptions};
-use crate::progress::Observer;
+use crate::options::Part;
 use crate::protection::{Live, Rights};
 use crate::requests::patiently;
 use crate::{access, configs};
@@ -24,13 +22,7 @@ const TOPICS_PER_REQUEST: usize = 500;
 const GROUP_DENIALS_LEVEL: i16 = 13;
 
 /// Checks the parts besides topics, links and tables, and the rights of the user.
-pub(super) async fn check(
-    options: &RestoreOptions,
-    cluster: &Cluster,
-    contents: &Contents,
-    live: &Live,
-    observer: &dyn Observer,
-) -> Result<(), Error> {
+pub(super) async fn check(cluster: &Cluster, contents: &Contents, live: &Live) -> Result<(), Error> {
     // The restored ACLs come before topics, groups and quotas, and may give the user the rights to them.
     let added = contents.acls.iter().filter_map(known_acl).filter(|acl| !live.protection.acls.contains(acl));
     let grants = Acls::default().with(added.filter(|acl| acl.permission == Permission::Allow));
@@ -45,9 +37,7 @@ pub(super) async fn check(
                 configs::check_settings(cluster, &contents.settings).await
             }
             Part::Acls if !contents.acls.is_empty() => check_acls(cluster, contents, live.rights).await,
-            Part::Users if !contents.users.is_empty() => access::check_users(cluster, &contents.users)
-                .await
-                .map(|users| warn_of_passwords(options, &users, observer)),
+            Part::Users if !contents.users.is_empty() => access::check_users(cluster).await,
             Part::Quotas if awaits_quota_rights => Ok(()),
             Part::Quotas if !contents.quotas.is_empty() => access::check_quotas(cluster, &contents.quotas).await,
             Part::Groups => check_group_rights(cluster, &groups).await,
@@ -61,19 +51,6 @@ pub(super) async fn check(
         check_topic_rights(cluster, topics, &consumed).await?;
     }
     Ok(())
-}
-
-/// The saved password may have replaced the one in the file on purpose, so the restore cannot choose between them.
-fn warn_of_passwords(options: &RestoreOptions, users: &[&str], observer: &dyn Observer) {
-    // An automatic restore usually has the files of the lost cluster, and its warnings stay in the status.
-    let kind = if options.automatic_number.is_some() { "note" } else { "warning" };
-    if !users.is_empty() {
-        observer.remark(&harmless(&format!(
-            "{kind}: the restore stores the saved password of {}, to whom this cluster gives all rights or a password from a file. \
-             The saved one then applies: change it with `user add`, or remove it with `user delete`",
-            listed("user", users)
-        )));
-    }
 }
 
 /// CreateAcls cannot validate without creating.

@@ -7,6 +7,7 @@ pub mod descent;
 pub mod dispute;
 pub mod due;
 pub mod exposure;
+pub mod gains;
 pub mod hold;
 pub mod journal;
 pub mod later;

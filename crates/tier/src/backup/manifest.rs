@@ -164,6 +164,9 @@ pub struct Credential {
     pub salt: Vec<u8>,
     pub stored_key: Vec<u8>,
     pub server_key: Vec<u8>,
+    /// Whether the saved cluster gave the user all rights. Versions up to 0.20.5 ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_super_user: Option<bool>,
 }
 
 /// With the numbers of CreateAcls.

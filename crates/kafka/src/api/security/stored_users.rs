@@ -19,6 +19,7 @@ use crate::request::Request;
 
 pub(super) fn export(request: &Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     let image = request.apis.metadata.image();
+    let super_users = &request.apis.authorizer.super_user_names();
     let of_mechanism = |mechanism: i8| {
         image.users().of_mechanism(mechanism).map(move |(user, credential)| {
             let Credential { salt, iterations, stored_key: Key(stored_key), server_key: Key(server_key) } =
@@ -30,6 +31,7 @@ pub(super) fn export(request: &Request<'_, SecurityApis>) -> Result<Reply, BadRe
                 salt,
                 stored_key,
                 server_key,
+                is_super_user: Some(super_users.iter().any(|name| name == user)),
             }
         })
     };
@@ -57,7 +59,10 @@ pub(super) async fn import(request: &Request<'_, SecurityApis>, users: StoredUse
     let is_check = users.credentials.is_empty();
     let Failure { code, message } = create(request, users).await.err().unwrap_or(ErrorCode::None.into());
     let named = configured_users(request).into_iter().filter(|_| is_check && code == ErrorCode::None);
-    let credentials = named.map(|user| StoredCredential { user, ..Default::default() }).collect();
+    let super_users = request.apis.authorizer.super_user_names();
+    let credentials = named
+        .map(|user| StoredCredential { is_super_user: Some(super_users.contains(&user)), user, ..Default::default() })
+        .collect();
     let result =
         message!(AlterUserScramCredentialsResult { error_code: code.code(), error_message: message.map(Into::into) });
     let unknown_tagged_fields = StoredUsers { credentials }.to_fields();
@@ -73,7 +78,7 @@ fn configured_users(request: &Request<'_, SecurityApis>) -> BTreeSet<String> {
 
 async fn create(request: &Request<'_, SecurityApis>, users: StoredUsers) -> Result<(), Failure> {
     check_super_user(request, "import")?;
-    let change = |StoredCredential { user, mechanism, iterations, salt, stored_key, server_key }| UserChange {
+    let change = |StoredCredential { user, mechanism, iterations, salt, stored_key, server_key, .. }| UserChange {
         name: user,
         mechanism: i8::try_from(mechanism).unwrap_or_default(),
         credential: Some(Credential { salt, iterations, stored_key: Key(stored_key), server_key: Key(server_key) }),

@@ -1,0 +1,182 @@
+//! Stops a restore after which a revoked login or permission would be valid, or a saved password would get all rights.
+
+use std::collections::BTreeSet;
+
+use chronik_client::{Cluster, Topics};
+use chronik_operations::acls::known_acl;
+use chronik_state::backup::exposure::Protection;
+use chronik_state::backup::gains::{Gains, becomes_super_user};
+use chronik_tier::backup::journal::{Entry, StoredEntry};
+use chronik_tier::backup::{Contents, Repository, Summary};
+use chronik_units::text::{harmless, listed};
+
+use super::maker::Maker;
+use super::skipped::has_skipped;
+use crate::access;
+use crate::catalogue::{Catalogue, id_at};
+use crate::chain::Chain;
+use crate::error::Error;
+use crate::gains::{self, describe, keys};
+use crate::options::{Part, RestoreOptions};
+use crate::progress::Observer;
+use crate::requests::patiently;
+use crate::schemas::is_registry;
+
+const CONSENT: &str = "--allow-wider-access";
+
+/// A restore that is about to begin.
+pub(super) struct Restore<'a> {
+    pub(super) options: &'a RestoreOptions,
+    pub(super) cluster: &'a Cluster,
+    pub(super) summary: &'a Summary,
+    pub(super) contents: &'a Contents,
+    pub(super) maker: Maker,
+    pub(super) live: &'a Protection,
+    pub(super) observer: &'a dyn Observer,
+}
+
+impl Restore<'_> {
+    pub(super) async fn check(&self, repository: &Repository) -> Result<(), Error> {
+        let Restore { options, maker, .. } = *self;
+        if !self.contents.users.is_empty() {
+            self.check_configured_users().await?;
+        }
+        // The own cluster knows better than its backups, and `exposure` has compared with it.
+        if (options.backup.is_some() || options.until_ms.is_some()) && maker != Maker::ThisCluster {
+            for part in [Part::Users, Part::Acls] {
+                if options.restores(part) && !has_skipped(self.summary, part) {
+                    Box::pin(self.check_later_state(part, repository)).await?;
+                }
+            }
+        }
+        if options.is_whole() && options.automatic_number.is_none() {
+            Box::pin(self.check_remains()).await?;
+        }
+        Ok(())
+    }
+
+    fn need_consent(&self, what: &str, fix: &str) -> Result<(), Error> {
+        if !self.options.allow_wider_access {
+            return Err(Error::WiderAccess { what: harmless(what), fix: fix.to_owned() });
+        }
+        self.warn(what);
+        Ok(())
+    }
+
+    fn warn(&self, what: &str) {
+        self.observer.remark(&harmless(&format!("warning: {what}")));
+    }
+
+    /// Looks at the saved users that the cluster knows only from its configuration.
+    async fn check_configured_users(&self) -> Result<(), Error> {
+        let (cluster, saved) = (self.cluster, &self.contents.users);
+        let configured = patiently(cluster, async || access::configured_users(cluster, saved).await).await?;
+        // Without ACLs, every user had all rights.
+        let limited = saved.iter().filter(|_| !self.contents.acl_mode.is_unenforced());
+        let raised = limited.filter(|credential| {
+            configured.get(credential.user.as_str()).is_some_and(|is| becomes_super_user(credential.is_super_user, *is))
+        });
+        let raised = BTreeSet::from_iter(raised.map(|credential| credential.user.as_str()));
+        if !raised.is_empty() {
+            let users = listed("user", &Vec::from_iter(raised.iter().copied()));
+            let what = format!("the saved password of {users} would get all rights, because only this cluster has such a super user");
+            let fix = format!(
+                "store a new password with `chronik-server user add`, which a restore keeps, and repeat the command\n\
+                 or add {CONSENT} if the holders of the saved password may have all rights"
+            );
+            self.need_consent(&what, &fix)?;
+        }
+        // The saved password may have replaced the one in the file on purpose, so the restore cannot choose between them.
+        let others = Vec::from_iter(configured.into_keys().filter(|user| !raised.contains(user)));
+        if !others.is_empty() {
+            // An automatic restore usually has the files of the lost cluster, and its warnings stay in the status.
+            let kind = if self.options.automatic_number.is_some() { "note" } else { "warning" };
+            self.observer.remark(&harmless(&format!(
+                "{kind}: the restore stores the saved password of {}, to whom this cluster gives all rights or a password from a file. \
+                 The saved one then applies: change it with `user add`, or remove it with `user delete`",
+                listed("user", &others)
+            )));
+        }
+        Ok(())
+    }
+
+    /// Compares a point that the operator has chosen with the last saved state of its cluster.
+    async fn check_later_state(&self, part: Part, repository: &Repository) -> Result<(), Error> {
+        let (source, later) = match latest(self.summary, part, repository).await {
+            Ok(None) => return Ok(()),
+            Ok(Some(later)) => later,
+            // An earlier point is the way out of a damaged later one.
+            Err(error) => {
+                let part = part.name();
+                self.warn(&format!("the restore cannot compare its {part} with the last saved ones: {error}. Repeat any revocation"));
+                return Ok(());
+            }
+        };
+        let (mut gains, saved) = (Gains::default(), self.contents);
+        if part == Part::Users && !saved.users.is_empty() {
+            let added = BTreeSet::from_iter(access::missing_users(self.cluster, &saved.users).await?);
+            let added = saved.users.iter().filter(|credential| added.contains(credential.user.as_str()));
+            gains.add_users(&keys(added), &keys(&later.users));
+        }
+        if part == Part::Acls {
+            let with_live = |saved: &Contents| {
+                let acls = self.live.acls.clone().with(saved.acls.iter().filter_map(known_acl));
+                Protection { acls, mode: self.live.mode }
+            };
+            let (restored, later) = (with_live(saved), with_live(&later));
+            gains.add_acls(&restored.acls, &later.acls);
+            gains.add_open_topics(&restored, &later.acls, saved.topics.iter().map(|topic| topic.name.as_str()));
+        }
+        if gains.is_empty() {
+            return Ok(());
+        }
+        let what = format!("{source} shows later revocations, and the restore brings back {}", describe(&gains));
+        self.need_consent(&what, &format!("add {CONSENT}, and repeat the revocations before clients connect"))
+    }
+
+    /// Compares a cluster without topics with the saved state. An abandoned restore may have left users and ACLs in it.
+    async fn check_remains(&self) -> Result<(), Error> {
+        let metadata = self.cluster.metadata(Topics::All).await?;
+        let saved = BTreeSet::from_iter(self.contents.topics.iter().filter(|it| is_registry(it)).map(|it| &it.name));
+        if metadata.topics.values().any(|topic| !topic.is_internal && !saved.contains(&topic.name)) {
+            return Ok(());
+        }
+        let gains = patiently(self.cluster, async || gains::of_cluster(self.cluster, self.contents).await).await?;
+        if gains.is_empty() {
+            return Ok(());
+        }
+        let what = format!("this cluster keeps {}, which the backup lacks", describe(&gains));
+        if self.maker == Maker::ThisCluster || !self.maker.has_shared_topics() {
+            self.warn(&what);
+            return Ok(());
+        }
+        let fix = format!(
+            "remove those of an abandoned restore with `chronik-server user delete` and `chronik-server acl remove`, and repeat the command\n\
+             or add {CONSENT} to keep them"
+        );
+        self.need_consent(&format!("{what}, and an earlier restore may have added that"), &fix)
+    }
+}
+
+/// Returns the last state of a part that the store has for the cluster of `point`, if that is later.
+async fn latest(point: &Summary, part: Part, repository: &Repository) -> Result<Option<(String, Contents)>, Error> {
+    let is_later = |id: &str, time_ms| id == point.cluster_id && time_ms > point.point_ms;
+    let (chain, catalogue) = (Chain::new(repository), Catalogue::load(repository).await?);
+    let with_part = catalogue.summaries.iter().filter(|other| other.skipped.iter().all(|name| name != part.name()));
+    let backup = with_part.filter(|other| is_later(&other.cluster_id, other.point_ms)).max_by_key(|it| it.point_ms);
+    let (_, StoredEntry { entry: Entry { head, skipped, .. }, .. }) = chain.last_readable().await?;
+    let is_last = is_later(&head.cluster_id, head.newest_ms) && backup.is_none_or(|it| it.point_ms <= head.newest_ms);
+    if let Some(number) = head.newest_number.filter(|_| is_last && !skipped.contains(part.name())) {
+        return Ok(Some(("the journal".to_owned(), chain.contents_at(number).await?)));
+    }
+    // The catalogue has no summary of a manifest that cannot be read.
+    let id = catalogue
+        .unreadable
+        .iter()
+        .map(|(id, _)| id)
+        .filter(|id| **id > id_at(point.point_ms))
+        .chain(backup.map(|it| &it.id))
+        .max();
+    let Some(id) = id else { return Ok(None) };
+    Ok(Some((format!("backup {id}"), repository.manifest(id).await?.contents)))
+}

@@ -1,0 +1,133 @@
+//! Compares two states of users and ACLs, and finds the access that only the first one gives.
+//!
+//! A restore only adds. So it undoes a revocation by adding a state that is too old, and keeps whatever an abandoned restore has added.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::exposure::{AclMode, Protection};
+use crate::access::acl::{Acls, Permission, Resource};
+
+/// The stored keys of each user, one for each mechanism. They differ with the password, and also with the salt.
+pub type Keys<'a> = BTreeMap<&'a str, BTreeSet<&'a [u8]>>;
+
+/// A way in which one state gives more access than another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Gain {
+    /// The other state lacks the user.
+    Login,
+    /// The other state lacks a key of the user.
+    Password,
+    /// The other state lacks an Allow ACL of the principal.
+    Permission,
+    /// Only the other state has a Deny ACL of the principal.
+    Denial,
+    /// Only the other state has an ACL for the topic, and a topic without one may be open.
+    OpenTopic,
+}
+
+/// The users, principals or topics with each kind of gain.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Gains(BTreeMap<Gain, BTreeSet<String>>);
+
+impl Gains {
+    /// Adds the logins that `own` allows and `other` does not.
+    pub fn add_users(&mut self, own: &Keys<'_>, other: &Keys<'_>) {
+        for (user, keys) in own {
+            match other.get(user) {
+                None => self.add(Gain::Login, user),
+                Some(others) if !keys.is_subset(others) => self.add(Gain::Password, user),
+                Some(_) => {}
+            }
+        }
+    }
+
+    /// Adds what the ACLs `own` allow beyond `other`.
+    pub fn add_acls(&mut self, own: &Acls, other: &Acls) {
+        for acl in own.iter().filter(|acl| acl.permission == Permission::Allow && !other.contains(acl)) {
+            self.add(Gain::Permission, &acl.principal);
+        }
+        for acl in other.iter().filter(|acl| acl.permission == Permission::Deny && !own.contains(acl)) {
+            self.add(Gain::Denial, &acl.principal);
+        }
+    }
+
+    /// Adds those of the `topics` that `other` closes by their first ACL.
+    pub fn add_open_topics<'a>(&mut self, own: &Protection, other: &Acls, topics: impl Iterator<Item = &'a str>) {
+        let has_acl = |acls: &Acls, topic| acls.of_resource(Resource::Topic(topic)).next().is_some();
+        for topic in topics.filter(|_| own.mode != AclMode::Closed) {
+            if has_acl(other, topic) && !has_acl(&own.acls, topic) {
+                self.add(Gain::OpenTopic, topic);
+            }
+        }
+    }
+
+    fn add(&mut self, gain: Gain, name: &str) {
+        self.0.entry(gain).or_default().insert(name.into());
+    }
+
+    /// Returns whether the other state gives all access of the first.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns each kind of gain that occurs, with its names.
+    pub fn iter(&self) -> impl Iterator<Item = (Gain, Vec<&str>)> {
+        self.0.iter().map(|(gain, names)| (*gain, names.iter().map(String::as_str).collect()))
+    }
+}
+
+/// Returns whether a saved password would get all rights that it did not have. Backups and nodes of earlier versions do not tell.
+pub fn becomes_super_user(was_super_user: Option<bool>, is_super_user: Option<bool>) -> bool {
+    was_super_user == Some(false) && is_super_user == Some(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::access::acl::{Operation, WILDCARD};
+    use crate::backup::readers::topic_acl;
+
+    fn keys<'a>(users: &[(&'a str, &'a str)]) -> Keys<'a> {
+        let mut keys = Keys::new();
+        users.iter().for_each(|(user, key)| _ = keys.entry(user).or_default().insert(key.as_bytes()));
+        keys
+    }
+
+    #[test]
+    fn a_user_gains_by_a_key_that_the_other_state_lacks() {
+        let own =
+            keys(&[("deleted", "a"), ("changed", "old"), ("same", "b"), ("fewer", "c"), ("fewer", "d"), ("more", "e")]);
+        let other = keys(&[("changed", "new"), ("same", "b"), ("fewer", "c"), ("more", "e"), ("more", "f"), ("new", "g")]);
+        let mut gains = Gains::default();
+        gains.add_users(&own, &other);
+        assert_eq!(Vec::from_iter(gains.iter()), [(Gain::Login, vec!["deleted"]), (Gain::Password, vec!["changed", "fewer"])]);
+    }
+
+    #[test]
+    fn a_principal_gains_by_a_further_permission_or_a_missing_denial() {
+        let acls = |acls: &[(Permission, &str)]| {
+            Acls::default().with(acls.iter().map(|(permission, who)| topic_acl("t", *permission, Operation::Read, who, WILDCARD)))
+        };
+        let (allow, deny) = (Permission::Allow, Permission::Deny);
+        let own = acls(&[(allow, "User:revoked"), (allow, "User:kept"), (deny, "User:forgiven")]);
+        let other = acls(&[(allow, "User:kept"), (allow, "User:new"), (deny, "User:banned")]);
+        let mut gains = Gains::default();
+        gains.add_acls(&own, &own);
+        assert!(gains.is_empty());
+        gains.add_acls(&own, &other);
+        assert_eq!(Vec::from_iter(gains.iter()), [(Gain::Permission, vec!["User:revoked"]), (Gain::Denial, vec!["User:banned"])]);
+    }
+
+    #[test]
+    fn a_topic_is_open_before_its_first_acl_unless_the_cluster_closes_it() {
+        let later = Acls::default().with([topic_acl("t", Permission::Allow, Operation::Read, "User:ann", WILDCARD)]);
+        let open = [AclMode::Open, AclMode::Closed].map(|mode| {
+            let mut gains = Gains::default();
+            gains.add_open_topics(&Protection { acls: Acls::default(), mode }, &later, ["t", "other"].into_iter());
+            gains.0.remove(&Gain::OpenTopic)
+        });
+        assert_eq!(open, [Some(BTreeSet::from(["t".into()])), None]);
+    }
+}
