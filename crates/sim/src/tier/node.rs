@@ -173,7 +173,14 @@ impl World {
         };
         let bound = |part| upload.entries.len() * part / PARTS;
         let outcome = match upload.stored_parts {
-            PARTS => self.send(upload.change),
+            PARTS => {
+                let outcome = self.send(upload.change);
+                // A real node has applied the answer before it goes on. Under faults, the simulated one also repeats uploads.
+                while self.is_healed && self.nodes[id].applied < self.images.len() {
+                    self.apply_image(id);
+                }
+                outcome
+            }
             part if self.request(
                 id,
                 Request::Put(upload.directory, part, upload.entries[bound(part)..bound(part + 1)].to_vec()),
