@@ -31,14 +31,8 @@ pub(super) async fn read_users(cluster: &Cluster) -> Result<Vec<Credential>, Err
     check("export the users", response.error_code, response.error_message.as_deref())?;
     let users = StoredUsers::from_fields(&response.unknown_tagged_fields)
         .or(response.results.is_empty().then(Default::default));
-    let saved = |StoredCredential { user, mechanism, iterations, salt, stored_key, server_key, is_super_user }| Credential {
-        user,
-        mechanism,
-        iterations,
-        salt,
-        stored_key,
-        server_key,
-        is_super_user,
+    let saved = |StoredCredential { user, mechanism, iterations, salt, stored_key, server_key, is_super_user }| {
+        Credential { user, mechanism, iterations, salt, stored_key, server_key, is_super_user }
     };
     Ok(users.ok_or(Error::CredentialsRefused)?.credentials.into_iter().map(saved).collect())
 }
@@ -93,7 +87,10 @@ pub(super) async fn configured_users<'a>(
 }
 
 /// Returns the users in the response, with whether each is a super user.
-async fn import_users(cluster: &Cluster, credentials: Vec<StoredCredential>) -> Result<BTreeMap<String, Option<bool>>, Error> {
+async fn import_users(
+    cluster: &Cluster,
+    credentials: Vec<StoredCredential>,
+) -> Result<BTreeMap<String, Option<bool>>, Error> {
     let unknown_tagged_fields = StoredUsers { credentials }.to_fields();
     let request = message!(AlterUserScramCredentialsRequest { unknown_tagged_fields });
     let response = cluster.ask(To::Any, &request, USERS, |_| 0).await?;

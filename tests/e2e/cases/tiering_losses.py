@@ -6,7 +6,7 @@ from harness import commands, released, transactions
 from harness.context import equal, eventually
 from harness.members import ElasticCluster
 from harness.registry import breadth, case
-from harness.store import S3, Directory, refusing
+from harness.store import BUCKET, PREFIX, S3, Directory, refusing
 from harness.tiering import (
     EARLIEST_LOCAL,
     LATEST_TIERED,
@@ -102,6 +102,37 @@ def a_node_keeps_the_last_copy_while_its_bucket_refuses_it(cx):
     store.heal()
     expire(topic)
     eventually(lambda: not problem(node, "TIER_FAILING"), "nothing fails")
+
+
+@node_case
+def a_node_uploads_again_a_part_that_another_program_has_overwritten(cx):
+    store = S3(cx)
+    node, topic = single_node(cx, store), uploaded(cx, store, 3)
+    part = object_with(store, 150)
+
+    def modified(key):
+        return store.client.head_object(Bucket=BUCKET, Key=f"{PREFIX}/{key}")["LastModified"]
+
+    eventually(lambda: overwrite(store, part) or modified(part) > modified(index_of(part)), "the store's clock has advanced")
+    expire(topic)
+    equal(node.log_tail(1000).count("has uploaded them again"), 1)
+
+
+@cluster_case
+def nodes_with_stores_of_their_own_say_so(cx):
+    cluster, store = ElasticCluster(cx), Directory(cx)
+    store.attach(*cluster.nodes)
+    own = cx.directory.resolve() / "own"
+    own.mkdir()
+    cluster.nodes[2].tables["tier"] = {**cluster.nodes[2].tables["tier"], "url": f"file://{own}"}
+    cluster.start()
+    topic = uploaded(cx, store, 2, [1, 2, 3])
+    (owner,) = (key for key in store.keys() if key.endswith("/owner"))
+    (own / owner).parent.mkdir(parents=True, exist_ok=True)
+    (own / owner).write_bytes(store.read(owner))
+    topic.alter(KEEPS_NOTHING)
+    eventually(lambda: "do not share it" in problem(cluster.nodes[0], "TIER_FAILING"), "the status names the cause", timeout_s=90)
+    equal(list(own.rglob("*.part")), [])
 
 
 @node_case

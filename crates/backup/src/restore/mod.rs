@@ -109,7 +109,15 @@ pub async fn run(
     Box::pin(refusals::check(cluster, &contents, &live)).await?;
     let copies =
         Box::pin(exposure::check(options, cluster, (&summary, &contents, maker), (&saved, &live), observer)).await?;
-    let restore = revocations::Restore { options, cluster, summary: &summary, contents: &contents, maker, live: &live.protection, observer };
+    let restore = revocations::Restore {
+        options,
+        cluster,
+        summary: &summary,
+        contents: &contents,
+        maker,
+        live: &live.protection,
+        observer,
+    };
     Box::pin(restore.check(repository)).await?;
     let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
     foreign_ids.announce(observer);

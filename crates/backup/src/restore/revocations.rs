@@ -79,7 +79,9 @@ impl Restore<'_> {
         let raised = BTreeSet::from_iter(raised.map(|credential| credential.user.as_str()));
         if !raised.is_empty() {
             let users = listed("user", &Vec::from_iter(raised.iter().copied()));
-            let what = format!("the saved password of {users} would get all rights, because only this cluster has such a super user");
+            let what = format!(
+                "the saved password of {users} would get all rights, because only this cluster has such a super user"
+            );
             let fix = format!(
                 "store a new password with `chronik-server user add`, which a restore keeps, and repeat the command\n\
                  or add {CONSENT} if the holders of the saved password may have all rights"
@@ -108,7 +110,9 @@ impl Restore<'_> {
             // An earlier point is the way out of a damaged later one.
             Err(error) => {
                 let part = part.name();
-                self.warn(&format!("the restore cannot compare its {part} with the last saved ones: {error}. Repeat any revocation"));
+                self.warn(&format!(
+                    "the restore cannot compare its {part} with the last saved ones: {error}. Repeat any revocation"
+                ));
                 return Ok(());
             }
         };

@@ -38,8 +38,7 @@ pub(super) struct Findings {
     pub(super) foreign_ids: ForeignIds,
 }
 
-/// The two registries.
-struct Compared {
+struct Registries {
     saved: Versions,
     live: Versions,
     maker: Maker,
@@ -53,7 +52,7 @@ pub(super) async fn lacks(
     topics: &mut [Topic],
     observer: &dyn Observer,
 ) -> Result<Findings, Error> {
-    match Compared::read(cluster, repository, saved).await {
+    match Registries::read(cluster, repository, saved).await {
         Err(Error::Cluster(error)) if error.is_denied() => {
             let reason = failure(&Error::Cluster(error));
             Ok(Findings { lacks: vec![format!("{UNKNOWN}: {reason}")], ..guard_uncompared(topics, reason) })
@@ -77,7 +76,7 @@ pub(super) async fn warn(
 ) -> Findings {
     let mut findings = Findings::default();
     let lost = match has_registry {
-        true => match unasked(topics, Compared::read(cluster, repository, saved)).await {
+        true => match unasked(topics, Registries::read(cluster, repository, saved)).await {
             Ok(both) => {
                 findings = both.guard(topics, observer);
                 both.missing()
@@ -106,7 +105,7 @@ pub(super) async fn guard_other_meanings(
     topics: &mut [Topic],
     observer: &dyn Observer,
 ) -> Findings {
-    match Compared::read(cluster, repository, saved).await {
+    match Registries::read(cluster, repository, saved).await {
         Ok(both) => both.guard(topics, observer),
         Err(error) => guard_uncompared(topics, failure(&error)),
     }
@@ -210,7 +209,7 @@ fn failure(error: &Error) -> String {
     }
 }
 
-impl Compared {
+impl Registries {
     async fn read(
         cluster: &Cluster,
         repository: &Repository,
@@ -218,7 +217,7 @@ impl Compared {
     ) -> Result<Self, Error> {
         let live = read_live(cluster).await;
         let both =
-            async { Ok(Compared { live: live?, saved: read_saved(repository, saved, tail).await?, maker }) }.await;
+            async { Ok(Registries { live: live?, saved: read_saved(repository, saved, tail).await?, maker }) }.await;
         cluster.restart_deadline();
         both
     }

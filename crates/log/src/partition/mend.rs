@@ -19,7 +19,7 @@ use super::files::retry_replaced;
 use super::recover::base_of;
 use super::segment::{ReadContext, Segment};
 use super::{Opened, PartitionLog};
-use crate::batch::batches;
+use crate::batch::{ValidBatch, batches};
 use crate::disk::is_bad_sector;
 use crate::errors::{Fatal, ReadError, UpkeepError};
 
@@ -101,8 +101,28 @@ impl PartitionLog {
         retry_replaced(|| self.check_once(place, bytes_max, now_ms))
     }
 
-    /// Notes that a reader has got a batch with a wrong checksum at `offset`. Reads trust a recent verification, and now repeat it.
-    pub fn note_damaged_batch(&self, offset: Offset, now_ms: TimestampMs) {
+    /// Verifies the `copy` of a read at `offset`, and returns the offset of its first damaged batch. Reads trust a recent
+    /// verification; after damage they repeat it.
+    pub fn verify_copy(&self, copy: &[u8], offset: Offset, now_ms: TimestampMs) -> Result<(), Offset> {
+        let mut next_offset = offset;
+        for batch in batches(copy) {
+            // A batch's checksum leaves out its base offset and its epoch. The first batch may begin before the read.
+            let is_in_place = |valid: &ValidBatch<'_>| {
+                let base_offset = valid.base_offset();
+                let follows = base_offset == next_offset
+                    || (next_offset == offset && (base_offset..=valid.last_offset()).contains(&offset));
+                follows && self.epoch_at(base_offset).is_none_or(|epoch| epoch == valid.leader_epoch())
+            };
+            let Some(valid) = batch.and_then(|batch| batch.verify()).ok().filter(is_in_place) else {
+                self.note_damaged_batch(next_offset, now_ms);
+                return Err(next_offset);
+            };
+            next_offset = valid.last_offset() + 1;
+        }
+        Ok(())
+    }
+
+    fn note_damaged_batch(&self, offset: Offset, now_ms: TimestampMs) {
         let base = self.segments(now_ms).unwrap_or_default().into_iter().rfind(|base| *base <= offset);
         if let Some(extent) = base.and_then(|base| self.extent(base, now_ms).ok()?) {
             extent.segment.forget_verification();

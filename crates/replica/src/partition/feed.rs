@@ -175,7 +175,7 @@ impl Partition {
             return Ok(Next::SessionEnded);
         }
         if bytes > 0 {
-            self.verify_for(limits.follower, &copied);
+            self.verify_for(limits.follower, offset, &copied);
             records.push(RecordBytes::Copied(copied));
         }
         Ok(session.on_sent(frame, end_offset, bytes))

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use chronik_log::batch::batches;
 use chronik_log::disk::{IoClass, from_cache_only};
 use chronik_log::records::trim_filler;
 use chronik_log::{ReadError, ReadRequest};
@@ -122,11 +121,9 @@ impl Partition {
 
     /// A follower ends its connection at a damaged batch, and then falls behind. Its leader would otherwise trust a recent verification
     /// of that batch, and send it again for minutes.
-    pub(super) fn verify_for(&self, follower: BrokerId, copied: &[u8]) {
-        if self.is_out_of_sync(follower)
-            && let Some(damaged) = batches(copied).map_while(Result::ok).find(|batch| batch.verify().is_err())
-        {
-            self.log.note_damaged_batch(damaged.base_offset(), now_ms());
+    pub(super) fn verify_for(&self, follower: BrokerId, offset: Offset, copied: &[u8]) {
+        if self.is_out_of_sync(follower) {
+            let _ = self.log.verify_copy(copied, offset, now_ms());
         }
     }
 

@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::warn;
 
-use super::copies::claim;
+use super::copies::{check_shared, claim};
 use super::losses::set_note;
 use super::status::TierWork;
 use super::thread::Worker;
@@ -245,6 +245,9 @@ impl Check {
         }
         // A store without this cluster's `owner` may be a wrong one, or not mounted.
         claim(worker, worker.manager.metadata.image().tier()).await?;
+        if first.offsets == (self.wanted.segment.id.base_offset..self.wanted.segment.end_offset) {
+            check_shared(worker).await?;
+        }
         let (end_offset, loss) = (first.offsets.end, first.cause.to_string());
         let lost = match self.wanted.is_local || self.last_copy_from(&first).is_some() {
             false => Some((first, TierError::PartialCopy.to_string())),

@@ -199,6 +199,21 @@ async fn check_successor(worker: &Worker, keys: &Keys) -> Result<(), TierError> 
     Ok(())
 }
 
+/// Fails if the store shows none of the other running nodes. Each would otherwise fill a store of its own, as if it mended losses.
+pub(super) async fn check_shared(worker: &Worker) -> Result<(), TierError> {
+    let image = worker.manager.metadata.image();
+    let root = names::root(image.tier()).ok_or(NotOwner::OtherStore)?;
+    let peers = image.active_brokers().filter(|broker| broker.directory_id != worker.manager.directory_id);
+    let mut result = Ok(());
+    for peer in peers.filter(|_| worker.manager.cluster.is_some()) {
+        if Keys::new(&root, peer.directory_id).read_beat(&worker.store).await?.is_some() {
+            return Ok(());
+        }
+        result = Err(NotOwner::NotShared.into());
+    }
+    result
+}
+
 /// Returns the key of the beat of another member that has moved or taken over within a day. A new node of a clone has no such beat itself.
 async fn moved_peer(worker: &Worker, catalog: &Catalog) -> Result<Option<String>, TierError> {
     let (root, image) = (names::root(catalog).ok_or(NotOwner::OtherStore)?, worker.manager.metadata.image());

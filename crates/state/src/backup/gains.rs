@@ -99,16 +99,21 @@ mod tests {
     fn a_user_gains_by_a_key_that_the_other_state_lacks() {
         let own =
             keys(&[("deleted", "a"), ("changed", "old"), ("same", "b"), ("fewer", "c"), ("fewer", "d"), ("more", "e")]);
-        let other = keys(&[("changed", "new"), ("same", "b"), ("fewer", "c"), ("more", "e"), ("more", "f"), ("new", "g")]);
+        let other =
+            keys(&[("changed", "new"), ("same", "b"), ("fewer", "c"), ("more", "e"), ("more", "f"), ("new", "g")]);
         let mut gains = Gains::default();
         gains.add_users(&own, &other);
-        assert_eq!(Vec::from_iter(gains.iter()), [(Gain::Login, vec!["deleted"]), (Gain::Password, vec!["changed", "fewer"])]);
+        assert_eq!(
+            Vec::from_iter(gains.iter()),
+            [(Gain::Login, vec!["deleted"]), (Gain::Password, vec!["changed", "fewer"])]
+        );
     }
 
     #[test]
     fn a_principal_gains_by_a_further_permission_or_a_missing_denial() {
         let acls = |acls: &[(Permission, &str)]| {
-            Acls::default().with(acls.iter().map(|(permission, who)| topic_acl("t", *permission, Operation::Read, who, WILDCARD)))
+            Acls::default()
+                .with(acls.iter().map(|(permission, who)| topic_acl("t", *permission, Operation::Read, who, WILDCARD)))
         };
         let (allow, deny) = (Permission::Allow, Permission::Deny);
         let own = acls(&[(allow, "User:revoked"), (allow, "User:kept"), (deny, "User:forgiven")]);
@@ -117,7 +122,10 @@ mod tests {
         gains.add_acls(&own, &own);
         assert!(gains.is_empty());
         gains.add_acls(&own, &other);
-        assert_eq!(Vec::from_iter(gains.iter()), [(Gain::Permission, vec!["User:revoked"]), (Gain::Denial, vec!["User:banned"])]);
+        assert_eq!(
+            Vec::from_iter(gains.iter()),
+            [(Gain::Permission, vec!["User:revoked"]), (Gain::Denial, vec!["User:banned"])]
+        );
     }
 
     #[test]

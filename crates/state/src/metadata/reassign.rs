@@ -121,6 +121,12 @@ impl Partition {
             && self.replicas.iter().any(|id| !stays(&id))
     }
 
+    /// Returns whether the cancellation of its move would delete no replica that the others need.
+    pub(super) fn may_return(&self, log: LogId, damaged: &DamagedReplicas, copies: &LastCopies) -> bool {
+        let original = Vec::from_iter(self.original());
+        !self.keeps_only_damaged(log, &original, damaged) && self.dropped_last_copy(log, &original, copies).is_none()
+    }
+
     /// Returns a node whose last copy of tiered records a move to `target` would delete. A new replica copies what its leader keeps.
     pub(super) fn dropped_last_copy(&self, log: LogId, target: &[BrokerId], copies: &LastCopies) -> Option<BrokerId> {
         let has_new_node = target.iter().any(|id| !self.replicas.contains(id) || self.adding().contains(id));

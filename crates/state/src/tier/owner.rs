@@ -25,6 +25,11 @@ pub enum NotOwner {
          node. If it was a drill, stop that one, and lower the epoch in the store's object `owner` by one"
     )]
     Superseded,
+    #[error(
+        "the store lacks a segment, and has no heartbeat of another running node. So the nodes do not share it, unless the others \
+         are older than version 0.20.3: give all nodes the same [tier] url, and a directory as one shared file system with all their objects"
+    )]
+    NotShared,
 }
 
 /// Returns the marker that the store must have before the node writes. `found` is the marker that it has.

@@ -148,8 +148,9 @@ fn no_move_deletes_the_last_copy_of_tiered_records() {
     }
     let remove = Command::RemoveNode { id: second, force: false, fewer_copies: false, accept_data_loss: false };
     cluster.command(remove).unwrap();
-    for (copies, is_moving) in [([((log, second), 10)].into(), false), (LastCopies::new(), true)] {
-        cluster.reconciler.note_last_copies(copies);
+    // The second loss is found after the move has begun.
+    for is_moving in [false, true, false, true] {
+        cluster.reconciler.note_last_copies(LastCopies::from_iter((!is_moving).then_some(((log, second), 10))));
         for _ in 0..5 {
             cluster.step();
         }

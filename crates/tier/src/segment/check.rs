@@ -21,6 +21,7 @@ pub struct Loss {
 /// Checks a segment in the directory `partition`, and returns the first loss that it finds.
 ///
 /// Without a missed record, the sizes of the parts and one byte are enough in a bucket. That keeps checksums of its own, and may bill each byte that is read.
+/// Its checksums vouch for any object that another program writes, so a part that is newer than its index is read.
 pub async fn check(
     store: &Store,
     partition: &str,
@@ -45,6 +46,7 @@ pub async fn check(
     if let Err(cause) = probe(store, objects.iter().filter(|object| named.contains(&object.key))).await {
         return found(whole(cause.into()));
     }
+    let rewritten = BTreeSet::from_iter(rewritten(&directory, &objects).map(|part| part.key.clone()));
     let sizes = BTreeMap::from_iter(objects.into_iter().map(|it| (it.key, it.size_bytes)));
     let missed = missed_offset.and_then(|missed| index.chunks_from(missed.max(start_offset)).first());
     for entry in missed.into_iter().chain(index.chunks_from(offset).iter().filter(|entry| Some(*entry) != missed)) {
@@ -52,7 +54,7 @@ pub async fn check(
         let is_long_enough = sizes.get(&key).map(|size| *size >= u64::from(entry.position) + entry.bytes() as u64);
         let read = match is_long_enough {
             Some(false) => Err(TierError::Damaged(key)),
-            Some(true) if missed_offset.is_none() && !store.is_directory() => Ok(()),
+            Some(true) if missed_offset.is_none() && !store.is_directory() && !rewritten.contains(&key) => Ok(()),
             // Some stores list a new object late.
             _ => {
                 let _memory = budget.reserve(entry.bytes()).await;
@@ -83,6 +85,13 @@ pub async fn looks_whole(store: &Store, partition: &str, segment: &TieredSegment
             .iter()
             .any(|it| it.key == names::index(&directory) && Index::may_have_size(it.size_bytes, parts.len()));
     Ok(is_listed && !probe(store, parts.into_iter()).await.is_err_and(|error| error.is_archived()))
+}
+
+/// Returns the parts that the store has got after their index, by its own clock.
+fn rewritten<'a>(directory: &str, objects: &'a [Object]) -> impl Iterator<Item = &'a Object> {
+    let index = names::index(directory);
+    let index_ms = objects.iter().find(|object| object.key == index).map(|index| index.modified_ms);
+    objects.iter().filter(move |part| part.key.ends_with(".part") && index_ms.is_some_and(|ms| ms < part.modified_ms))
 }
 
 /// A bucket lists an archived object like any other. Its rules go by age and a minimum size, so they take the largest part first.

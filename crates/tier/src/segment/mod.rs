@@ -56,7 +56,7 @@ pub enum TierError {
     NotOwner(#[from] NotOwner),
     #[error(
         "the object {key} is missing. Either this is not the store that has the cluster's segments: give all nodes the \
-         same [tier] url, and a directory as one shared file system. Or the object was deleted: write it again with the contents {contents:?}"
+         same [tier] url, and a directory as one shared file system. Or the object was deleted, if all nodes miss it: write it once, with the contents {contents:?}"
     )]
     OwnerMissing { key: String, contents: String },
     #[error("this cluster has not taken the segments over from the former one; the log of the node has the reason")]

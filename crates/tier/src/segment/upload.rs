@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use chronik_log::batch::{ValidBatch, batches};
+use chronik_log::batch::batches;
 use chronik_log::records::trim_filler;
 use chronik_log::{PartitionLog, ReadError, ReadRequest};
 use chronik_state::ids::{Offset, TimestampMs};
@@ -224,21 +224,7 @@ impl Writer<'_> {
         let copied = read.pieces.iter().try_for_each(|piece| piece.copy_to(&mut self.part));
         copied.map_err(|source| ReadError::Io { path: log.id().to_string().into(), source })?;
         // The chunk's checksum would vouch for any damage since the log's last verification, and all replicas delete their copies by it.
-        let mut next_offset = offset;
-        for batch in batches(&self.part[position..]) {
-            // A batch's checksum leaves out its base offset and its epoch. The first batch may begin before the chunk.
-            let is_in_place = |valid: &ValidBatch<'_>| {
-                let base_offset = valid.base_offset();
-                let follows = base_offset == next_offset
-                    || (next_offset == offset && (base_offset..=valid.last_offset()).contains(&offset));
-                follows && log.epoch_at(base_offset).is_none_or(|epoch| epoch == valid.leader_epoch())
-            };
-            let Some(valid) = batch.and_then(|batch| batch.verify()).ok().filter(is_in_place) else {
-                log.note_damaged_batch(next_offset, now_ms);
-                return Err(TierError::DamagedBatch(next_offset));
-            };
-            next_offset = valid.last_offset() + 1;
-        }
+        log.verify_copy(&self.part[position..], offset, now_ms).map_err(TierError::DamagedBatch)?;
         trim_filler(&mut self.part[position..], offset);
         let mut max_timestamp = -1;
         for batch in batches(&self.part[position..]) {
@@ -270,12 +256,10 @@ impl Writer<'_> {
             self.index.producers_checksum = Some(crc32c::crc32c(&bytes));
             self.put(names::producers(&self.directory), bytes.into());
         }
+        // Readers follow the index of a replacement at once, and a check distrusts a part that is newer than its index.
+        self.join_requests().await?;
         let index = match self.upload.replaces {
-            Some(Replacement { segment, .. }) => {
-                // Readers follow the new index at once.
-                self.join_requests().await?;
-                self.index.encode_with_checksum(segment.index_checksum)
-            }
+            Some(Replacement { segment, .. }) => self.index.encode_with_checksum(segment.index_checksum),
             None => self.index.encode(),
         };
         let segment = TieredSegment {

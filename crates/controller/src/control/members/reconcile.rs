@@ -65,14 +65,19 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
     let change = control.attend(|raft| raft.reconcile_quorum(control.config.voters_max, &gone)).await.flatten();
     change.into_iter().for_each(|change| log_quorum_change(control, change));
     let has_leftovers = image.move_origins().next().is_some() || image.rebalance() != RebalanceRecord::default();
-    if !image.has_member_changes() && !has_leftovers && image.brokers().all(|broker| !broker.fenced) {
+    let last_copies = control.metadata.last_copies();
+    if !image.has_member_changes()
+        && !has_leftovers
+        && last_copies.is_empty()
+        && image.brokers().all(|broker| !broker.fenced)
+    {
         return Ok(());
     }
     let avoided = control.cluster.sessions.lock().survey.conditions.avoided(&image);
     // A step may remove the replica that a damaged one needs.
     let Ok(damaged) = control.cluster.reported_damage() else { return Ok(()) };
     reconciler.borrow_mut().note_damaged(damaged);
-    reconciler.borrow_mut().note_last_copies(control.metadata.last_copies());
+    reconciler.borrow_mut().note_last_copies(last_copies);
     let decide = |controller: &Controller, voters: Option<&[u64]>| {
         // On a copy: a step that has to wait for leaders is decided again.
         let mut next = reconciler.borrow().clone();
@@ -112,6 +117,11 @@ fn log_milestone(image: &Image, milestone: Milestone) {
         }
         Milestone::Returning(node) => info!(node, "node is back: its replicas return to it"),
         Milestone::Returned(node) => info!(node, "node has its replicas again"),
+        Milestone::MoveCancelled(partition, node) => warn!(
+            %partition, node,
+            "move cancelled: the object store has lost records, and the node may have their last copy. Move the partition \
+             again once `cluster status` no longer reports that"
+        ),
         Milestone::Rebalanced(topics) => {
             let nodes = image.active_brokers().filter(|broker| broker.takes_replicas()).count();
             topics.iter().for_each(|topic| info!("Rebalanced topic '{topic}' across {nodes} nodes"));

@@ -83,7 +83,7 @@ impl Controller {
                 replace_node(image, member(image, id)?, Force { heard, ends, damaged, last_copies, accept_data_loss })
             }
             Command::Rebalance { copies } => start_rebalance(image, copies, &mut rebalance),
-            Command::CancelRebalance => cancel_rebalance(image, &mut rebalance, damaged),
+            Command::CancelRebalance => cancel_rebalance(image, &mut rebalance, damaged, last_copies),
         });
         match outcome {
             Ok(mut records) => {
@@ -417,7 +417,12 @@ fn start_rebalance(image: &Image, copies: u16, rebalance: &mut RebalanceRecord) 
     Ok(Vec::new())
 }
 
-fn cancel_rebalance(image: &Image, rebalance: &mut RebalanceRecord, damaged: &DamagedReplicas) -> Outcome {
+fn cancel_rebalance(
+    image: &Image,
+    rebalance: &mut RebalanceRecord,
+    damaged: &DamagedReplicas,
+    last_copies: &LastCopies,
+) -> Outcome {
     if !rebalance.is_active {
         check_no_removal(image, "there is no rebalance to cancel")?;
         return Ok(Vec::new());
@@ -428,10 +433,9 @@ fn cancel_rebalance(image: &Image, rebalance: &mut RebalanceRecord, damaged: &Da
         let mut edit = Edit::of(partition);
         let is_optional = partition.adding().iter().chain(partition.removing()).all(is_settled);
         // A new replica stays if the in-sync set or a repair needs it.
-        let original = Vec::from_iter(partition.original());
-        let is_safe = original.iter().filter(|id| partition.in_sync.contains(id)).count()
+        let is_safe = partition.original().filter(|id| partition.in_sync.contains(id)).count()
             >= partition.required_in_sync()
-            && !partition.keeps_only_damaged(log, &original, damaged);
+            && partition.may_return(log, damaged, last_copies);
         (is_optional && is_safe && edit.call_off_move()).then(|| edit.into_record(log))?
     };
     Ok(image.own_moves().filter_map(call_off).collect())

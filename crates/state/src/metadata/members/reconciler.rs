@@ -47,6 +47,8 @@ pub enum Milestone {
     Returned(BrokerId),
     /// A rebalance has ended, with the topics that it moved.
     Rebalanced(Vec<Arc<str>>),
+    /// The move of a partition is cancelled, because it would delete the last copy on this node.
+    MoveCancelled(LogId, BrokerId),
 }
 
 /// The state of one node. Every node calls [`Reconciler::observe`], and the metadata leader also the rest.
@@ -142,6 +144,9 @@ impl Reconciler {
             return plain(Vec::new());
         }
         self.observe(image, now_ms);
+        if let Some(step) = self.last_copies.keys().find_map(|(log, _)| self.cancel_for_last_copy(image, *log)) {
+            return step;
+        }
         if let Some(execution) = self.execution.as_mut().filter(|execution| execution.waiting.is_empty()) {
             execution.is_incomplete |= execution.has_cancelled_move(image);
         }
@@ -166,6 +171,16 @@ impl Reconciler {
             self.execution = None;
         }
         plain(clean_up(image))
+    }
+
+    /// The store may lose records after a move has begun.
+    fn cancel_for_last_copy(&self, image: &Image, log: LogId) -> Option<Step> {
+        let partition = image.partition(log.topic, log.partition).filter(|partition| partition.moving.is_some())?;
+        let id = partition.dropped_last_copy(log, &Vec::from_iter(partition.target()), &self.last_copies)?;
+        let mut edit = Edit::of(partition);
+        let is_cancelled = partition.may_return(log, &self.damaged, &self.last_copies) && edit.call_off_move();
+        let record = edit.into_record(log).filter(|_| is_cancelled)?;
+        Some(Decision { records: Vec::from([record]), reply: Some(Milestone::MoveCancelled(log, id)) })
     }
 
     fn current(&self, image: &Image) -> Option<&Execution> {
