@@ -8,6 +8,7 @@ use chronik_units::text::listed;
 
 use crate::access;
 use crate::error::Error;
+use crate::options::Part;
 use crate::protection::saved_in;
 
 pub(super) fn keys<'a>(users: impl IntoIterator<Item = &'a Credential>) -> Keys<'a> {
@@ -18,15 +19,15 @@ pub(super) fn keys<'a>(users: impl IntoIterator<Item = &'a Credential>) -> Keys<
     keys
 }
 
-/// Returns the access that the cluster gives beyond the `saved` users and ACLs. It leaves out a part of which none is saved.
+/// Returns the access that the cluster gives beyond the `saved` users and ACLs. It compares only the given `parts`.
 ///
 /// The saved denials count as present, because their absence is a missing part of a restore.
-pub(super) async fn of_cluster(cluster: &Cluster, saved: &Contents) -> Result<Gains, Error> {
+pub(super) async fn of_cluster(cluster: &Cluster, saved: &Contents, parts: &[Part]) -> Result<Gains, Error> {
     let mut gains = Gains::default();
-    if !saved.users.is_empty() {
+    if parts.contains(&Part::Users) {
         gains.add_users(&keys(&access::read_users(cluster).await?), &keys(&saved.users));
     }
-    if !saved.acls.is_empty() {
+    if parts.contains(&Part::Acls) {
         let (live, saved) = (read_stored(cluster).await?.0, saved_in(saved).acls);
         gains.add_acls(&saved.clone().with(live.iter().filter_map(known_acl)), &saved);
     }

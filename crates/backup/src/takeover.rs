@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep};
 use crate::catalogue::Catalogue;
 use crate::chain::Chain;
 use crate::error::Error;
+use crate::options::Part;
 use crate::progress::Observer;
 use crate::schemas::is_registry;
 use crate::successor;
@@ -87,6 +88,9 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
         Some(newest) => chain.contents_at(newest).await,
         None => Ok(Contents::default()),
     };
+    let is_saved =
+        |part: &Part| saved.is_ok() && head.newest_number.is_some() && !last.entry.skipped.contains(part.name());
+    let access = Vec::from_iter([Part::Users, Part::Acls].into_iter().filter(is_saved));
     // A takeover also ends a damaged journal.
     let saved = if matches!(saved, Err(Error::BrokenJournal { .. })) { Contents::default() } else { saved? };
     let unfinished = left_behind::unfinished(cluster, &metadata, &saved.topics).await;
@@ -97,7 +101,7 @@ pub async fn guard(repository: &Repository, cluster: &Cluster, observer: &dyn Ob
         )));
     }
     let unfinished = BTreeSet::from_iter(unfinished.into_iter().map(str::to_owned));
-    match gains::of_cluster(cluster, &saved).await {
+    match gains::of_cluster(cluster, &saved, &access).await {
         Ok(gains) if gains.is_empty() => {}
         Ok(gains) => observer.remark(&harmless(&format!(
             "warning: {found}, and this cluster has {}, which its last point lacks. If an older backup has brought that back, revoke it",

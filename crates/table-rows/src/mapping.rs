@@ -56,7 +56,8 @@ pub struct Mapping {
     pub(crate) ranks: Option<BTreeMap<i32, i32>>,
     /// The hashed names of JSON properties that rows have only in `_raw`, because their schema lacked them, by the ID of their struct.
     pub(crate) undeclared: BTreeMap<i32, BTreeSet<u32>>,
-    /// The hashed names of the JSON properties that had columns in the replaced table.
+    /// The hashed names of the JSON properties that keep a column although the latest version lacks them: they had one in the
+    /// replaced table, or a record has had them.
     pub(crate) inherited_properties: BTreeSet<u32>,
 }
 

@@ -1,5 +1,6 @@
 //! Finds the schema of a value, and keeps the plan for each schema.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -53,6 +54,8 @@ enum Encoding {
         schema: Arc<Schema>,
         /// See [`Schema::has_twin`].
         has_twin: bool,
+        /// The hashed names of the JSON properties that only earlier versions have, and that have no column.
+        retired: BTreeSet<u32>,
     },
     /// Connect's JSON with its schema.
     Connect,
@@ -250,13 +253,15 @@ impl Plans {
         if let Some(planned) = self.by_schema.get(&key) {
             return Ok(planned.clone()?);
         }
-        let (tree, has_twin) = match (schema.tree(message), schema.has_twin(message)) {
-            (Ok(tree), has_twin) if framed.is_none() && !self.unwraps_debezium => {
-                (Ok(with_retired(tree, id, &self.mapping, lookup.schemas)?), has_twin)
+        let (tree, retired) = match schema.tree(message) {
+            Ok(tree) if framed.is_none() && !self.unwraps_debezium => {
+                let (tree, retired) = with_retired(tree, id, &self.mapping, lookup.schemas)?;
+                (Ok(tree), retired)
             }
-            other => other,
+            other => (other, BTreeSet::new()),
         };
-        let planned = self.plan(tree, Encoding::Registered { schema, has_twin }, lookup)?;
+        let has_twin = schema.has_twin(message);
+        let planned = self.plan(tree, Encoding::Registered { schema, has_twin, retired }, lookup)?;
         self.by_schema.insert(key, planned.clone());
         Ok(planned?)
     }
@@ -357,6 +362,18 @@ impl Plans {
         self.mapping = mapping;
         self.bytes += plan_bytes(&tree);
         Ok(Ok(Arc::new(Plan { encoding, tree, step, earliest_ms: AtomicI64::new(i64::MAX) })))
+    }
+
+    /// Returns whether an earlier version has some of a value's `undeclared` properties. The next plan gives them columns.
+    pub(crate) fn add_retired(&mut self, plan: &Plan, undeclared: &[(i32, u32)]) -> bool {
+        let Encoding::Registered { retired, .. } = &plan.encoding else { return false };
+        let (wanted, count) = (undeclared.iter().map(|(_, name)| name), self.mapping.inherited_properties.len());
+        self.mapping.inherited_properties.extend(wanted.filter(|name| retired.contains(name)));
+        let has_added = self.mapping.inherited_properties.len() > count;
+        if has_added {
+            self.clear();
+        }
+        has_added
     }
 
     fn clear(&mut self) {

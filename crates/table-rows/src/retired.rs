@@ -1,6 +1,8 @@
 //! Keeps filling the columns of the properties that a JSON Schema has dropped. JSON without a schema ID is typed by the latest
 //! version, although its producer may have an earlier one.
 
+use std::collections::BTreeSet;
+
 use chronik_iceberg::Field as Column;
 use chronik_schema::{Format, SchemaId, Type};
 
@@ -10,32 +12,36 @@ use crate::mapping::{Mapping, name_hash};
 use crate::record::{Schemas, Unavailable};
 use crate::versions::EARLIER_MAX;
 
-/// Returns the `tree` of the version `id`, with those properties of the earlier versions that have a column, or had one before a rebuild.
+/// Returns the `tree` of the version `id`, with those properties of the earlier versions that have a column or [need one](Mapping::inherited_properties).
+/// The hashed names of their other properties follow.
 pub(crate) fn with_retired(
     mut tree: Type,
     id: i32,
     mapping: &Mapping,
     schemas: &mut dyn Schemas,
-) -> Result<Type, Unavailable> {
+) -> Result<(Type, BTreeSet<u32>), Unavailable> {
+    let mut unused = BTreeSet::new();
     let earlier = Vec::from_iter(schemas.live_versions(id)?.into_iter().take_while(|version| *version != id));
     for version in earlier.into_iter().rev().take(EARLIER_MAX) {
         let found = schemas.by_id(SchemaId::Id(version))?.filter(|found| found.schema.format() == Format::Json);
         if let Some(Ok(earlier)) = found.map(|found| found.schema.tree(0)) {
-            add(&mut tree, &earlier, &mapping.fields, mapping);
+            add(&mut tree, &earlier, &mapping.fields, mapping, &mut unused);
         }
     }
-    Ok(tree)
+    Ok((tree, unused))
 }
 
 /// `columns` are those of the first struct within the types.
-fn add(kind: &mut Type, earlier: &Type, columns: &[Column], mapping: &Mapping) {
+fn add(kind: &mut Type, earlier: &Type, columns: &[Column], mapping: &Mapping, unused: &mut BTreeSet<u32>) {
     let branch = optional(kind).map(|(position, _)| position);
     match (kind, optional(earlier).map_or(earlier, |(_, inner)| inner)) {
         (Type::Union(branches), earlier) => {
-            branch.into_iter().for_each(|position| add(&mut branches[position].kind, earlier, columns, mapping));
+            branch
+                .into_iter()
+                .for_each(|position| add(&mut branches[position].kind, earlier, columns, mapping, unused));
         }
         (Type::List(own), Type::List(earlier)) | (Type::Map(_, own), Type::Map(_, earlier)) => {
-            add(own, earlier, columns, mapping);
+            add(own, earlier, columns, mapping, unused);
         }
         (kind @ Type::Struct(_), Type::Struct(earlier)) => {
             let Type::Struct(own) = kind else { return };
@@ -47,13 +53,17 @@ fn add(kind: &mut Type, earlier: &Type, columns: &[Column], mapping: &Mapping) {
                 };
                 let column = columns.iter().find(is_its);
                 match own.position(&field.name) {
-                    Some(at) => {
-                        add(&mut fields[at].kind, &field.kind, column.map_or(&[], |it| members(&it.kind)), mapping)
-                    }
+                    Some(at) => add(
+                        &mut fields[at].kind,
+                        &field.kind,
+                        column.map_or(&[], |it| members(&it.kind)),
+                        mapping,
+                        unused,
+                    ),
                     None if column.is_some() || mapping.inherited_properties.contains(&name_hash(&field.name)) => {
                         fields.push(field.clone());
                     }
-                    None => {}
+                    None => _ = unused.insert(name_hash(&field.name)),
                 }
             }
             if own.meaning.is_none() {

@@ -496,3 +496,48 @@ def a_saved_user_does_not_become_a_super_user_unasked(cx):
     assert "ops" not in run_as(cx, security, ADMIN, "user list").out
     security.add_user("ops")
     assert "all rights" not in run_as(cx, security, ADMIN, "backup restore").error
+
+
+@case(fresh=True, only_chronik=True)
+def a_restore_heeds_the_revocations_of_a_successor_and_of_a_damaged_store(cx):
+    def backup():
+        return json.loads(run_as(cx, security, ADMIN, "backup create -o json").out)["backup"]
+
+    def lose_cluster():
+        destroy(cx, security.nodes)
+        cx.broker.start()
+
+    security = start_secured(cx, acl={"enabled": True})
+    security.add_user("bob")
+    run_as(cx, security, ADMIN, "topic create pay")
+    first = backup()
+    lose_cluster()
+    run_as(cx, security, ADMIN, "backup restore")
+    run_as(cx, security, ADMIN, "user delete bob --yes")
+    second, last = backup(), backup()
+    lose_cluster()
+    assert f"backup {last} shows later revocations" in refused(cx, security, f"backup restore --backup {first}")
+    manifests = cx.directory / "store" / "backups" / "manifests"
+    saved = (damaged := next(manifests.glob(f"{last}*"))).read_bytes()
+    damaged.write_bytes(b"damaged")
+    assert f"backup {second} shows later revocations" in refused(cx, security, f"backup restore --backup {first}")
+    damaged.write_bytes(saved)
+
+    # The last backup has no user at all.
+    run_as(cx, security, ADMIN, f"backup restore --backup {first} --allow-wider-access")
+    run_as(cx, security, ADMIN, "topic delete pay --yes")
+    assert "keeps the login of user `bob`" in refused(cx, security, f"backup restore --backup {last}")
+
+
+@case(fresh=True, only_chronik=True)
+def the_last_backup_of_a_deleted_topic_undoes_no_revocation_unasked(cx):
+    security = start_secured(cx, acl={"enabled": True})
+    security.add_user("bob")
+    run_as(cx, security, ADMIN, "topic create pay")
+    run_as(cx, security, ADMIN, "backup create")
+    run_as(cx, security, ADMIN, "topic delete pay --yes")
+    run_as(cx, security, ADMIN, "user delete bob --yes")
+    run_as(cx, security, ADMIN, "backup create")
+    destroy(cx, security.nodes)
+    cx.broker.start()
+    assert "brings back the login of user `bob`" in refused(cx, security, "backup restore pay --include users")

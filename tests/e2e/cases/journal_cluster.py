@@ -1,6 +1,7 @@
 """The continuous backup while the nodes of a cluster differ, stop, or move replicas."""
 
 import re
+import time
 
 from harness import commands
 from harness.backups import Backups, destroy, fill, records
@@ -119,3 +120,26 @@ def another_url_is_a_problem_and_a_stop_names_its_missing_point(cx):
     title = journal.problem("RESTORE_WARNING", "not exact")["title"]
     journal.backups.run("restore", topic, "--prefix", "late.", "--newest", "--until", re.search(r"--until ([\w:.-]+Z)", title)[1], code=None)
     equal(topic_values(cx, f"late.{topic}"), ["late"])
+
+
+@cluster_case
+def an_automatic_restore_reports_the_points_after_the_exact_one_and_follows_their_revocations(cx):
+    journal = Journal(cx, Directory(cx), restore_if_empty=True).start()
+    cluster = cx.cluster
+    odd, other = cluster.others(cluster.metadata_leader())
+    topic, _ = cx.topic(), placed_topic(cx, [[odd.node_id]], {"min.insync.replicas": "1"})
+    commands.run(cx, "user", "add", "eve", stdin="dummy-password\n")
+    journal.wait()
+    odd.stop()
+    commands.run(cx, "user", "delete", "eve", "--yes", bootstrap=other.bootstrap)
+    deleted_ms = time.time() * 1000
+
+    def goes_on():
+        produce_lines(cx, topic, "late", bootstrap=other.bootstrap)
+        return journal.head()["newest_ms"] > max(journal.head()["exact_ms"], deleted_ms) + 4000
+
+    eventually(goes_on, "the journal has points long after its last exact one", timeout_s=60)
+    destroy(cx, cluster.nodes)
+    journal.start().wait()
+    journal.problem("RESTORE_INCOMPLETE", "has no exact point")
+    assert "eve" not in commands.run(cx, "user", "list").out

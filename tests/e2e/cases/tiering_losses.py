@@ -132,7 +132,44 @@ def nodes_with_stores_of_their_own_say_so(cx):
     (own / owner).write_bytes(store.read(owner))
     topic.alter(KEEPS_NOTHING)
     eventually(lambda: "do not share it" in problem(cluster.nodes[0], "TIER_FAILING"), "the status names the cause", timeout_s=90)
+    assert "may have the last copy" in problem(cluster.nodes[0], "TIER_FAILING")
     equal(list(own.rglob("*.part")), [])
+
+
+@cluster_case
+def a_node_that_is_left_on_a_copy_of_the_store_is_reported(cx):
+    store, copy = Directory(cx), cx.directory.resolve() / "copy"
+    cluster, topic = replicated(cx, store, 1, [3])
+    forgotten = cluster.nodes[2]
+    cluster.stop()
+    shutil.copytree(store.path, copy)
+    forgotten.tables["tier"] = {**forgotten.tables["tier"], "url": f"file://{copy}"}
+    cluster.start()
+    topic.write(2 * SEGMENT)
+    eventually(lambda: "segment of node 3" in problem(cluster.nodes[0], "TIER_STORES_DIFFER"), "the status names the node", timeout_s=90)
+    forgotten.stop()
+    for path in copy.rglob("*"):
+        if path.is_file() and not (store.path / path.relative_to(copy)).exists():
+            store.write(str(path.relative_to(copy)), path.read_bytes())
+    store.attach(forgotten)
+    forgotten.start()
+    eventually(lambda: not problem(cluster.nodes[0], "TIER_STORES_DIFFER"), "the advice ends the problem", timeout_s=90)
+    expire(topic)
+
+
+@node_case
+def the_status_names_the_end_of_all_missing_segments(cx):
+    store = Directory(cx)
+    node, topic = single_node(cx, store), uploaded(cx, store, 4)
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
+    lost = [(store.path / object_with(store, offset)).parent for offset in (50, 150, 250)]
+    node.stop()
+    for directory in lost:
+        shutil.rmtree(directory)
+    kept = min(int(path.name.split("-")[0]) for path in lost[0].parent.iterdir())
+    node.start()
+    eventually(lambda: f"before offset {kept} " in problem(node, "TIER_FAILING"), "the advice covers three segments", timeout_s=90)
 
 
 @node_case

@@ -7,6 +7,7 @@ use chronik_client::{Cluster, Topics};
 use chronik_operations::configs::{self, TOPIC};
 use chronik_operations::patterns::Patterns;
 use chronik_state::backup::journal::Head;
+use chronik_state::backup::reach::Shortfall;
 use chronik_state::backup::sources::ENTRY_MARK;
 use chronik_state::backup::{AUTOMATIC, RESTORE_CONFIG};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
@@ -328,17 +329,18 @@ fn first_absent<'a>(manifest: &Manifest, options: &'a RestoreOptions) -> Option<
 }
 
 /// Says what the lost cluster has stored after the point that a start restores. Fails if a much later backup has more records.
-/// Returns a line for `Summary::lacks` if that cluster had taken the journal over since the point.
+/// Returns the lines for `Summary::lacks`: the later changes, and a takeover of the journal since the point.
 async fn check_before_seal(
     chain: &Chain<'_>,
     repository: &Repository,
     options: &RestoreOptions,
     (chosen, point): (u64, &ChosenPoint),
     observer: &dyn Observer,
-) -> Result<Option<String>, Error> {
+) -> Result<Vec<String>, Error> {
     let seal = chain.last().await?.entry.head;
     let number = (chosen..=seal.number).rfind(|number| !seal.seals.contains(number)).unwrap_or(chosen);
-    let Some(last) = chain.try_read(number).await?.map(|stored| stored.entry.head) else { return Ok(None) };
+    let Some(entry) = chain.try_read(number).await?.map(|stored| stored.entry) else { return Ok(Vec::new()) };
+    let (interval_ms, last) = (entry.point_interval_ms.unwrap_or(entry.interval_ms), entry.head);
     // The new cluster's own points follow them.
     let remedy =
         format!("run `chronik-server backup restore` with --prefix, --newest and --until {}", rfc3339(last.newest_ms));
@@ -350,13 +352,21 @@ async fn check_before_seal(
         observer.remark(&format!("warning: the last point with topics is an earlier one: restore it with {choice}"));
     }
     newer::check_start(&last, (manifest, tail), options, repository, observer).await?;
-    Ok((last.cluster_id != manifest.summary.cluster_id).then(|| {
+    let is_short = Shortfall::of(last.last_change_ms(), last.exact_ms, interval_ms) != Shortfall::Usual;
+    let changes = (last.exact_number == Some(chosen) && is_short).then(|| {
+        let (from, until) = (rfc3339(last.exact_ms), rfc3339(last.last_change_ms()));
+        let way =
+            if last.newest_number > Some(chosen) { format!(". To restore them, {remedy}") } else { String::new() };
+        format!("the changes from {from} to {until}, for which the journal has no exact point{way}")
+    });
+    let takeover = (last.cluster_id != manifest.summary.cluster_id).then(|| {
         format!(
             "all changes of cluster {}, which had taken the journal over and had no point yet. This is the last state of its \
              predecessor, with any records that a restore by hand had left out",
             last.cluster_id
         )
-    }))
+    });
+    Ok(changes.into_iter().chain(takeover).collect())
 }
 
 /// Says what the journal has between the chosen point and `head`.

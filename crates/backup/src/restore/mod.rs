@@ -16,6 +16,7 @@ mod gaps;
 mod groups;
 mod journal_end;
 mod known_topics;
+mod last_state;
 mod later;
 mod maker;
 mod missing_offsets;
@@ -76,6 +77,13 @@ pub async fn run(
     let plan::Plan { manifest: Manifest { mut summary, mut contents }, tail, saved_acls: saved, foreign_ids, maker } =
         Box::pin(plan::make(options, cluster, live.checks_acls(), repository, observer)).await?;
     exposure::fit_acls(options, &mut contents, &live, observer)?;
+    // The own cluster knows better than its backups, and `exposure` compares with it.
+    let mut access = last_state::parts(options, &summary, &live.protection);
+    access.retain(|_| maker != maker::Maker::ThisCluster);
+    let last_states = Box::pin(last_state::find((&summary, &contents), access, repository, observer)).await?;
+    if options.is_whole() && options.backup.is_none() && options.until_ms.is_none() {
+        last_states.iter().for_each(|last| last.revoke(&mut contents, observer));
+    }
     if tail.adoption_number.is_some() {
         crate::dispute::warn(repository, observer).await?;
     }
@@ -118,7 +126,7 @@ pub async fn run(
         live: &live.protection,
         observer,
     };
-    Box::pin(restore.check(repository)).await?;
+    Box::pin(restore.check(&last_states)).await?;
     let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
     foreign_ids.announce(observer);
     if options.transfer.dry_run {

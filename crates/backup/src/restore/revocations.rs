@@ -6,21 +6,19 @@ use chronik_client::{Cluster, Topics};
 use chronik_operations::acls::known_acl;
 use chronik_state::backup::exposure::Protection;
 use chronik_state::backup::gains::{Gains, becomes_super_user};
-use chronik_tier::backup::journal::{Entry, StoredEntry};
-use chronik_tier::backup::{Contents, Repository, Summary};
+use chronik_tier::backup::{Contents, Summary};
 use chronik_units::text::{harmless, listed};
 
+use super::last_state::{LastState, parts};
 use super::maker::Maker;
-use super::skipped::has_skipped;
 use crate::access;
-use crate::catalogue::{Catalogue, id_at};
-use crate::chain::Chain;
 use crate::error::Error;
 use crate::gains::{self, describe, keys};
 use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
 use crate::requests::patiently;
 use crate::schemas::is_registry;
+use crate::server_state;
 
 const CONSENT: &str = "--allow-wider-access";
 
@@ -36,20 +34,14 @@ pub(super) struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    pub(super) async fn check(&self, repository: &Repository) -> Result<(), Error> {
-        let Restore { options, maker, .. } = *self;
+    pub(super) async fn check(&self, last_states: &[LastState]) -> Result<(), Error> {
         if !self.contents.users.is_empty() {
             self.check_configured_users().await?;
         }
-        // The own cluster knows better than its backups, and `exposure` has compared with it.
-        if (options.backup.is_some() || options.until_ms.is_some()) && maker != Maker::ThisCluster {
-            for part in [Part::Users, Part::Acls] {
-                if options.restores(part) && !has_skipped(self.summary, part) {
-                    Box::pin(self.check_later_state(part, repository)).await?;
-                }
-            }
+        for last in last_states {
+            self.check_last_state(last).await?;
         }
-        if options.is_whole() && options.automatic_number.is_none() {
+        if self.options.is_whole() {
             Box::pin(self.check_remains()).await?;
         }
         Ok(())
@@ -95,27 +87,16 @@ impl Restore<'_> {
             let kind = if self.options.automatic_number.is_some() { "note" } else { "warning" };
             self.observer.remark(&harmless(&format!(
                 "{kind}: the restore stores the saved password of {}, to whom this cluster gives all rights or a password from a file. \
-                 The saved one then applies: change it with `user add`, or remove it with `user delete`",
+                 The saved one then applies: change it with `user passwd`, or remove it with `user delete`",
                 listed("user", &others)
             )));
         }
         Ok(())
     }
 
-    /// Compares a point that the operator has chosen with the last saved state of its cluster.
-    async fn check_later_state(&self, part: Part, repository: &Repository) -> Result<(), Error> {
-        let (source, later) = match latest(self.summary, part, repository).await {
-            Ok(None) => return Ok(()),
-            Ok(Some(later)) => later,
-            // An earlier point is the way out of a damaged later one.
-            Err(error) => {
-                let part = part.name();
-                self.warn(&format!(
-                    "the restore cannot compare its {part} with the last saved ones: {error}. Repeat any revocation"
-                ));
-                return Ok(());
-            }
-        };
+    /// Compares the point with the last saved state of its cluster.
+    async fn check_last_state(&self, last: &LastState) -> Result<(), Error> {
+        let LastState { part, ref source, contents: ref later } = *last;
         let (mut gains, saved) = (Gains::default(), self.contents);
         if part == Part::Users && !saved.users.is_empty() {
             let added = BTreeSet::from_iter(access::missing_users(self.cluster, &saved.users).await?);
@@ -127,7 +108,7 @@ impl Restore<'_> {
                 let acls = self.live.acls.clone().with(saved.acls.iter().filter_map(known_acl));
                 Protection { acls, mode: self.live.mode }
             };
-            let (restored, later) = (with_live(saved), with_live(&later));
+            let (restored, later) = (with_live(saved), with_live(later));
             gains.add_acls(&restored.acls, &later.acls);
             gains.add_open_topics(&restored, &later.acls, saved.topics.iter().map(|topic| topic.name.as_str()));
         }
@@ -145,42 +126,35 @@ impl Restore<'_> {
         if metadata.topics.values().any(|topic| !topic.is_internal && !saved.contains(&topic.name)) {
             return Ok(());
         }
-        let gains = patiently(self.cluster, async || gains::of_cluster(self.cluster, self.contents).await).await?;
-        if gains.is_empty() {
-            return Ok(());
-        }
+        let (cluster, parts) = (self.cluster, parts(self.options, self.summary, self.live));
+        let gains = match patiently(cluster, async || gains::of_cluster(cluster, self.contents, &parts).await).await {
+            Ok(gains) if gains.is_empty() => return Ok(()),
+            Ok(gains) => gains,
+            // A backup without users and ACLs needs no right to them.
+            Err(Error::Cluster(error)) if error.is_denied() => {
+                self.warn(&format!(
+                    "the restore cannot compare the users and ACLs of this cluster with the saved ones: {error}"
+                ));
+                return Ok(());
+            }
+            Err(error) => return Err(error),
+        };
         let what = format!("this cluster keeps {}, which the backup lacks", describe(&gains));
-        if self.maker == Maker::ThisCluster || !self.maker.has_shared_topics() {
+        let has_restored = match self.maker {
+            Maker::ThisCluster => false,
+            _ if self.options.automatic_number.is_some() => {
+                server_state::ask(cluster, 0, &[]).await?.is_some_and(|state| !state.predecessors.is_empty())
+            }
+            maker => maker.has_shared_topics(),
+        };
+        if !has_restored {
             self.warn(&what);
             return Ok(());
         }
         let fix = format!(
-            "remove those of an abandoned restore with `chronik-server user delete` and `chronik-server acl remove`, and repeat the command\n\
-             or add {CONSENT} to keep them"
+            "begin again on empty data directories\n\
+             or remove the unwanted ones with `chronik-server user delete` and `chronik-server acl remove`, and add {CONSENT}"
         );
         self.need_consent(&format!("{what}, and an earlier restore may have added that"), &fix)
     }
-}
-
-/// Returns the last state of a part that the store has for the cluster of `point`, if that is later.
-async fn latest(point: &Summary, part: Part, repository: &Repository) -> Result<Option<(String, Contents)>, Error> {
-    let is_later = |id: &str, time_ms| id == point.cluster_id && time_ms > point.point_ms;
-    let (chain, catalogue) = (Chain::new(repository), Catalogue::load(repository).await?);
-    let with_part = catalogue.summaries.iter().filter(|other| other.skipped.iter().all(|name| name != part.name()));
-    let backup = with_part.filter(|other| is_later(&other.cluster_id, other.point_ms)).max_by_key(|it| it.point_ms);
-    let (_, StoredEntry { entry: Entry { head, skipped, .. }, .. }) = chain.last_readable().await?;
-    let is_last = is_later(&head.cluster_id, head.newest_ms) && backup.is_none_or(|it| it.point_ms <= head.newest_ms);
-    if let Some(number) = head.newest_number.filter(|_| is_last && !skipped.contains(part.name())) {
-        return Ok(Some(("the journal".to_owned(), chain.contents_at(number).await?)));
-    }
-    // The catalogue has no summary of a manifest that cannot be read.
-    let id = catalogue
-        .unreadable
-        .iter()
-        .map(|(id, _)| id)
-        .filter(|id| **id > id_at(point.point_ms))
-        .chain(backup.map(|it| &it.id))
-        .max();
-    let Some(id) = id else { return Ok(None) };
-    Ok(Some((format!("backup {id}"), repository.manifest(id).await?.contents)))
 }

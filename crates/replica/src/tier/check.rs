@@ -2,7 +2,8 @@
 //! replica does that for itself.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,9 @@ use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::ids::{LogId, Offset};
 use chronik_state::metadata::fitness::KEEPS_NOTHING;
 use chronik_state::tier::{PendingChecks, RECHECK_MS, SegmentCheck, SegmentId, TieredSegment};
-use chronik_tier::segment::{Loss, PartsUpload, Replacement, Retry, SegmentUpload, TierError, check, read_producers};
+use chronik_tier::segment::{
+    Loss, PartsUpload, Replacement, Retry, SegmentUpload, TierError, check, names, read_producers,
+};
 use futures_util::FutureExt;
 use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
@@ -245,13 +248,10 @@ impl Check {
         }
         // A store without this cluster's `owner` may be a wrong one, or not mounted.
         claim(worker, worker.manager.metadata.image().tier()).await?;
-        if first.offsets == (self.wanted.segment.id.base_offset..self.wanted.segment.end_offset) {
-            check_shared(worker).await?;
-        }
         let (end_offset, loss) = (first.offsets.end, first.cause.to_string());
         let lost = match self.wanted.is_local || self.last_copy_from(&first).is_some() {
             false => Some((first, TierError::PartialCopy.to_string())),
-            true => match self.upload(worker, first.offsets.start).await {
+            true => match self.upload(worker, &first.offsets).await {
                 Ok(()) => self.look(worker).await?.map(|rest| (rest, TierError::PartialCopy.to_string())),
                 Err(reason) => Some((self.look(worker).await?.unwrap_or(first), reason)),
             },
@@ -264,17 +264,27 @@ impl Check {
         let intact_offsets = lost.offsets.start - self.wanted.start_offset;
         let cause = match self.last_copy_from(&lost) {
             Some(offset) => TierError::LastCopy { loss, reason, offset, end_offset, intact_offsets },
-            None => TierError::Lost { loss, end_offset, intact_offsets },
+            None => TierError::Lost { loss, end_offset: self.lost_until(worker, end_offset).await, intact_offsets },
         };
         Ok(Finding::Lost(Loss { cause, ..lost }))
     }
 
+    /// An emptied bucket has lost many segments, which an operator gives up at once.
+    async fn lost_until(&self, worker: &Worker, end_offset: Offset) -> Offset {
+        let Ok(listed) = worker.store.directories(&self.tiered.directory).await else { return end_offset };
+        let listed = BTreeSet::from_iter(listed.iter().filter_map(|name| names::parse_segment(name)));
+        self.tiered.log.lost_until(end_offset, self.partition.log.log_start_offset(), |id| listed.contains(&id))
+    }
+
     /// Writes the lost parts again. Where that is not enough, as without the index, it replaces the whole segment.
-    async fn upload(&self, worker: &Worker, mut lost_from: Offset) -> Result<(), String> {
+    async fn upload(&self, worker: &Worker, lost: &Range<Offset>) -> Result<(), String> {
         if !self.partition.settings().tier.is_some_and(|settings| settings.uploads) {
             return Err("remote.log.copy.disable is true".to_owned());
         }
-        let SegmentCheck { segment, start_offset, .. } = self.wanted;
+        let (SegmentCheck { segment, start_offset, .. }, mut lost_from) = (self.wanted, lost.start);
+        if *lost == (segment.id.base_offset..segment.end_offset) {
+            check_shared(worker).await.map_err(|error| error.to_string())?;
+        }
         loop {
             let (log, directory) = (Arc::clone(&self.partition.log), self.tiered.directory.to_string());
             let budget = Arc::clone(&worker.budget);

@@ -23,8 +23,13 @@ pub(super) async fn run(worker: Rc<Worker>) {
         if let Err(error) = read_notes(&worker).await {
             debug!("the notes of lost records cannot be read: {error}");
         }
-        sleep(if worker.store.is_directory() { DIRECTORY_PAUSE } else { BUCKET_PAUSE }).await;
+        pause(&worker).await;
     }
+}
+
+/// Waits between two searches for losses.
+pub(super) async fn pause(worker: &Worker) {
+    sleep(if worker.store.is_directory() { DIRECTORY_PAUSE } else { BUCKET_PAUSE }).await;
 }
 
 async fn read_notes(worker: &Worker) -> Result<(), TierError> {

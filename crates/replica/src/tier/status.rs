@@ -217,10 +217,13 @@ impl TierManager {
         Some(status)
     }
 
-    /// Returns the hold of all deletions, or the failure to delete the objects of deleted topics. Neither belongs to a partition.
+    /// Returns the hold of all deletions, a missing segment of another node, or the failure to delete the objects of deleted topics.
+    /// None of them belongs to a replica.
     pub fn topic_deletion_failure(&self) -> Option<String> {
         let board = &self.tier.as_ref()?.board;
-        let failure = board.failures.lock().get(&(ROOT, TierWork::Delete)).map(|failure| failure.text.clone());
+        let failure = [TierWork::Check, TierWork::Delete]
+            .into_iter()
+            .find_map(|work| board.failures.lock().get(&(ROOT, work)).map(|failure| failure.text.clone()));
         board.hold.lock().clone().or(failure).map(|text| self.on_node(&text))
     }
 

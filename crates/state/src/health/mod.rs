@@ -263,6 +263,8 @@ pub struct Examination {
     /// Tiered partitions that lag or fail.
     tiered: BTreeMap<String, TierStatus>,
     tier_copy: Option<String>,
+    /// The errors of the nodes that miss the segment of another.
+    tier_misses: BTreeSet<String>,
     /// Partitions with damaged records, and the nodes on whose disks these are.
     damaged: BTreeMap<String, BTreeSet<BrokerId>>,
     /// Partitions by the age of their oldest open transaction.
@@ -423,6 +425,7 @@ impl Examination {
             moving: Moving::default(),
             tiered: BTreeMap::new(),
             tier_copy: None,
+            tier_misses: BTreeSet::new(),
             damaged: BTreeMap::new(),
             open_transactions: BTreeSet::new(),
             network: network::Network::default(),

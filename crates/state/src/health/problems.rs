@@ -88,6 +88,7 @@ pub const CODES: &[&str] = &[
     "MOVING_PARTITIONS",
     "DAMAGED_REPLICAS",
     "TIER_SHARED",
+    "TIER_STORES_DIFFER",
     "TIER_FAILING",
     "TIER_BEHIND",
     "OPEN_TRANSACTIONS",
@@ -138,6 +139,7 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(super::shrinks::problem(examination));
     problems.extend(members::peers_note(examination));
     problems.extend(super::tier::shared(examination));
+    problems.extend(super::tier::stores_differ(examination));
     problems.extend(super::tier::problem(examination));
     problems.extend(super::schemas::problem(examination));
     problems.extend(super::tables::problem(examination));

@@ -5,8 +5,8 @@ use alloc::string::String;
 
 use super::problems::{EXAMPLES_MAX, bytes_text, time_text};
 use super::{Examination, Problem, Severity};
-use crate::tier::MAY_HAVE_LAST_COPY;
 use crate::tier::copies::COPY_HAS_RUN;
+use crate::tier::{LACKS_SEGMENT_OF, MAY_HAVE_LAST_COPY};
 
 /// A shorter wait for an upload is ordinary work.
 const REPORTED_LAG_MS: u64 = 60_000;
@@ -34,11 +34,12 @@ impl Examination {
         }
     }
 
-    /// A node cannot delete the objects of topics that are deleted or no longer tiered.
+    /// A node holds its deletions, misses the segment of another, or cannot delete the objects of topics that are no longer tiered.
     pub fn tier_deletion_fails(&mut self, error: &str) {
         match error.find(COPY_HAS_RUN) {
             // Only the metadata leader adds the advice for a takeover.
             Some(start) => self.tier_copy = self.tier_copy.take().max(Some(error[start..].into())),
+            None if error.contains(LACKS_SEGMENT_OF) => _ = self.tier_misses.insert(error.into()),
             None => self.tiered.entry("deleted topics".into()).or_default().error = Some(error.into()),
         }
     }
@@ -50,6 +51,16 @@ pub(super) fn shared(examination: &Examination) -> Option<Problem> {
                set back to a snapshot counts as a copy too";
     let (title, examples) = (examination.tier_copy.clone()?, Default::default());
     Some(Problem { severity: Severity::Degraded, code: "TIER_SHARED", title, fix: fix.into(), count: 1, examples })
+}
+
+pub(super) fn stores_differ(examination: &Examination) -> Option<Problem> {
+    let fix = "give all nodes the same [tier] url and endpoint, and a directory as one shared file system. Copy into it the objects \
+               below `tiered/` that only another store has, and give up no records before that. If the nodes do share their \
+               store, it has lost that segment";
+    let misses = &examination.tier_misses;
+    let title = format!("the nodes may have different tiered stores: {}", misses.first()?);
+    let (code, examples) = ("TIER_STORES_DIFFER", Default::default());
+    Some(Problem { severity: Severity::Degraded, code, title, fix: fix.into(), count: misses.len(), examples })
 }
 
 pub(super) fn problem(examination: &Examination) -> Option<Problem> {

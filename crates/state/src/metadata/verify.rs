@@ -5,9 +5,11 @@
 //! work in the image, and repeats its report until the move has ended.
 
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
 use crate::ids::{BrokerId, LogId};
 use crate::metadata::elect::Edit;
+use crate::metadata::fitness::LastCopies;
 use crate::metadata::offline::{ReplicaChange, ReplicaEvent};
 use crate::metadata::{Controller, Decision, Image, Partition};
 
@@ -52,6 +54,13 @@ impl Image {
     /// Returns whether the move of a partition would delete a log. A node whose directory was given up has none.
     pub fn move_deletes_log(&self, partition: &Partition) -> bool {
         partition.removing().iter().any(|id| self.broker(*id).is_some_and(|node| node.raft_id().is_some()))
+    }
+
+    /// Returns whether the end of a partition's move would delete one of the `last_copies`.
+    pub fn move_deletes_last_copy(&self, log: LogId, last_copies: &LastCopies) -> bool {
+        let deleted =
+            |partition: &Partition| partition.dropped_last_copy(log, &Vec::from_iter(partition.target()), last_copies);
+        self.partition(log.topic, log.partition).and_then(deleted).is_some()
     }
 
     /// Returns each report that would end a move now. The time grows with all partitions.

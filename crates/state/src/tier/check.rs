@@ -5,11 +5,14 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::{LocalLog, SegmentId, Span, TieredLog, TieredSegment};
-use crate::ids::{Offset, TimestampMs};
+use crate::ids::{BrokerId, LogId, Offset, TimestampMs};
+use crate::metadata::Image;
 use crate::rule::{Rule, upheld};
 
 /// The words by which the status knows the error of a replica that keeps lost records.
 pub const MAY_HAVE_LAST_COPY: &str = "may have the last copy";
+/// The same for the error of a node that misses the segment of another.
+pub const LACKS_SEGMENT_OF: &str = "its store lacks the newest segment of";
 /// The pause before a replica checks a lost segment again.
 pub const RECHECK_MS: i64 = 15_000;
 /// That pause doubles up to so many times while the replica fails to upload the segment, because each attempt reads all of it.
@@ -39,12 +42,34 @@ impl TieredLog {
         if upheld(Rule::DeletionsCheckTheStore) { end_offset.max(self.start_offset()) } else { Offset::MAX }
     }
 
+    /// Returns the end of a loss that reaches `end_offset`, with the following segments that neither the store nor the disk has.
+    pub fn lost_until(&self, end_offset: Offset, local_start: Offset, is_listed: impl Fn(SegmentId) -> bool) -> Offset {
+        let is_lost = |segment: &&TieredSegment| segment.end_offset <= local_start && !is_listed(segment.id);
+        self.segments_from(end_offset).take_while(is_lost).last().map_or(end_offset, |last| last.end_offset)
+    }
+
     /// Returns the range that a replica uploads for a lost segment, if it has all records of that which are not deleted.
     pub fn replacement(&self, segment: &TieredSegment, local: LocalLog<'_>, stable_offset: Offset) -> Option<Span> {
         let span = Span::of(segment).rest_from(self.start_offset())?;
         let is_whole = local.start_offset <= span.base_offset || !upheld(Rule::ReplacementsAreWhole);
         let is_same = self.agrees_before(span.end_offset, local) || !upheld(Rule::ReplacementsHaveTheSameHistory);
         (is_whole && is_same && span.end_offset <= stable_offset.min(local.end_offset)).then_some(span)
+    }
+}
+
+impl Image {
+    /// Returns for each running node the segment with the newest records among the partitions that it leads.
+    pub fn newest_tiered_segments(&self) -> BTreeMap<BrokerId, (LogId, TieredSegment)> {
+        let mut newest = BTreeMap::<BrokerId, (LogId, TieredSegment)>::new();
+        for (log, partition) in self.partitions().filter(|(_, partition)| self.is_active(partition.leader)) {
+            let Some(last) = self.tier().log(log).and_then(|tiered| tiered.segment_before(tiered.end_offset())) else {
+                continue;
+            };
+            if newest.get(&partition.leader).is_none_or(|(_, known)| known.newest_ms < last.newest_ms) {
+                newest.insert(partition.leader, (log, *last));
+            }
+        }
+        newest
     }
 }
 
@@ -339,6 +364,14 @@ mod tests {
             [kept(20, 20..25), kept(20, 24..26), kept(40, 44..50), kept(40, 45..50)],
             [None, Some(25), Some(40), None]
         );
+    }
+
+    #[test]
+    fn a_loss_reaches_to_the_next_segment_in_the_store_or_on_the_disk() {
+        let (log, _) = six_segments();
+        let until =
+            |end_offset, local_start, listed| log.lost_until(end_offset, local_start, |id| id.base_offset == listed);
+        assert_eq!([until(10, 60, 30), until(10, 45, 50), until(10, 60, 10), until(15, 60, 10)], [30, 40, 10, 15]);
     }
 
     #[test]

@@ -18,7 +18,9 @@ pub struct Owner {
 /// The node must neither upload nor delete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NotOwner {
-    #[error("this is not the store that has the cluster's segments: give all nodes the same [tier] url")]
+    #[error(
+        "this is not the store that has the cluster's segments: give all nodes the same [tier] url. If you have merged several stores, delete the object `owner`, and write it as the status then says"
+    )]
     OtherStore,
     #[error(
         "a recovered cluster or a promoted follower has taken over the segments. If it replaces this cluster, stop this \
@@ -26,7 +28,7 @@ pub enum NotOwner {
     )]
     Superseded,
     #[error(
-        "the store lacks a segment, and has no heartbeat of another running node. So the nodes do not share it, unless the others \
+        "the store has no heartbeat of another running node. So the nodes do not share it, unless the others \
          are older than version 0.20.3: give all nodes the same [tier] url, and a directory as one shared file system with all their objects"
     )]
     NotShared,

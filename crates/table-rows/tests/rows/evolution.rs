@@ -726,11 +726,12 @@ fn a_json_property_that_a_version_has_dropped_keeps_filling_its_column() {
     for (mapping, is_kept) in [(table.writer.mapping().successor(), true), (Mapping::default(), false)] {
         let mut next = Table::of(Format::Json, &[version(",'coupon':{'type':'string'}"), version("")]);
         next.writer = RowWriter::new(mapping, APPEND);
+        let all = "items [(n long, coupon string)], coupon string";
+        next.send_bytes(r#"{"items":[{"n":1}],"other":2}"#);
+        assert_eq!(next.columns(), if is_kept { all } else { "items [(n long)]" });
         next.send_bytes(value.to_string());
-        assert_eq!(
-            next.columns(),
-            if is_kept { "items [(n long, coupon string)], coupon string" } else { "items [(n long)]" }
-        );
+        assert_eq!((next.columns().as_str(), next.writer.mapping().split_columns()), (all, 0));
+        assert_eq!(next.values()[1], value);
     }
 }
 

@@ -14,8 +14,8 @@ mod upload;
 mod upload_budget;
 
 use chronik_log::ReadError;
-use chronik_state::tier::MAY_HAVE_LAST_COPY;
 use chronik_state::tier::owner::NotOwner;
+use chronik_state::tier::{LACKS_SEGMENT_OF, MAY_HAVE_LAST_COPY};
 
 pub use check::{Loss, check, looks_whole};
 pub use cost::Cost;
@@ -48,6 +48,8 @@ pub enum TierError {
         with_intact(*.intact_offsets)
     )]
     Lost { loss: String, end_offset: i64, intact_offsets: i64 },
+    #[error("{LACKS_SEGMENT_OF} node {leader} ({key})")]
+    OfOtherNode { key: String, leader: i32 },
     #[error("it has only a part of their segment")]
     PartialCopy,
     #[error("the store did not answer in time")]

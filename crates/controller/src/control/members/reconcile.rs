@@ -47,7 +47,8 @@ pub(in crate::control) async fn run(control: Rc<Control>) {
 }
 
 async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
-    let verified = control.members.verifications.take();
+    let (mut verified, last_copies) = (control.members.verifications.take(), control.metadata.last_copies());
+    verified.retain(|report| !image.move_deletes_last_copy(report.log, &last_copies));
     if !verified.is_empty() {
         let end = |controller: &Controller| controller.end_verified_moves(verified.iter().copied());
         control.metadata.submit_planned(&control.reactor, end).await?;
@@ -65,7 +66,6 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
     let change = control.attend(|raft| raft.reconcile_quorum(control.config.voters_max, &gone)).await.flatten();
     change.into_iter().for_each(|change| log_quorum_change(control, change));
     let has_leftovers = image.move_origins().next().is_some() || image.rebalance() != RebalanceRecord::default();
-    let last_copies = control.metadata.last_copies();
     if !image.has_member_changes()
         && !has_leftovers
         && last_copies.is_empty()
@@ -77,7 +77,7 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
     // A step may remove the replica that a damaged one needs.
     let Ok(damaged) = control.cluster.reported_damage() else { return Ok(()) };
     reconciler.borrow_mut().note_damaged(damaged);
-    reconciler.borrow_mut().note_last_copies(last_copies);
+    reconciler.borrow_mut().note_last_copies(control.metadata.last_copies());
     let decide = |controller: &Controller, voters: Option<&[u64]>| {
         // On a copy: a step that has to wait for leaders is decided again.
         let mut next = reconciler.borrow().clone();

@@ -94,7 +94,7 @@ async fn create(request: &Request<'_, SecurityApis>, users: StoredUsers) -> Resu
         tracing::warn!(
             user,
             "a restore has stored the saved password of a super user, or of a user with a password file. That password applies \
-             from now on: change it with `user add`, or remove it with `user delete`"
+             from now on: change it with `user passwd`, or remove it with `user delete`"
         );
     }
     Ok(())
