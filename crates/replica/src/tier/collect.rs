@@ -132,7 +132,11 @@ impl Collector<'_> {
                         .for_each(|lost| self.worker.checks.suspect(log, lost, lost.end_offset - 1));
                     let loss = format!("the segment {directory} is missing");
                     let intact_offsets = segment.id.base_offset - tiered.start_offset();
-                    return Err(TierError::Lost { loss, end_offset: segment.end_offset, intact_offsets });
+                    let local_start =
+                        self.worker.manager.partitions.partition(log).map_or(0, |it| it.log.log_start_offset());
+                    let is_listed = |id| listed.contains(&names::segment(parent, id));
+                    let end_offset = tiered.lost_until(segment.end_offset, local_start, is_listed);
+                    return Err(TierError::Lost { loss, end_offset, intact_offsets });
                 }
                 _ => {}
             }

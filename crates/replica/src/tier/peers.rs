@@ -32,7 +32,7 @@ async fn round(worker: &Worker, found: &mut BTreeMap<BrokerId, SegmentId>) -> Re
     if worker.manager.cluster.is_none() || !image.tier().has_segments() {
         return Ok(None);
     }
-    for (leader, (log, segment)) in image.newest_tiered_segments() {
+    for (leader, (log, segment)) in image.newest_tiered_segments(worker.manager.config.node_id) {
         let Some(key) = names::partition(image.tier(), log).map(|it| names::index(&names::segment(&it, segment.id)))
         else {
             continue;
@@ -42,7 +42,7 @@ async fn round(worker: &Worker, found: &mut BTreeMap<BrokerId, SegmentId>) -> Re
         }
         let is_own = leader == worker.manager.config.node_id;
         match worker.store.head(&key).await {
-            // The leader goes on looking, so that it mends a loss which another node takes for a separate store.
+            // The leader goes on looking, to mend a loss that another node would take for a separate store.
             Ok(_) => found.extend((!is_own).then_some((leader, segment.id))),
             Err(error) if error.kind != ErrorKind::NotFound => return Err(error.into()),
             Err(_) if !is_live(worker, log, &segment) => {}

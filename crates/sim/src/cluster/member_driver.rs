@@ -106,7 +106,7 @@ fn counted(milestone: Milestone) -> Option<Counted> {
         Milestone::Replaced(_) => Some(Counted::Replaced),
         Milestone::Removed(_) => Some(Counted::Removed),
         Milestone::Away(_) => Some(Counted::Away),
-        Milestone::Returning(_) => None,
+        Milestone::Returning(_) | Milestone::MoveCancelled(..) => None,
         Milestone::Returned(_) => Some(Counted::Returned),
         Milestone::Rebalanced(_) => Some(Counted::Rebalanced),
     }

@@ -130,7 +130,8 @@ mod tests {
 
     #[test]
     fn a_topic_is_open_before_its_first_acl_unless_the_cluster_closes_it() {
-        let later = Acls::default().with([topic_acl("t", Permission::Allow, Operation::Read, "User:ann", WILDCARD)]);
+        let later = Acls::default()
+            .with([topic_acl("t", Permission::Allow, Operation::Read, "User:ann", WILDCARD)].into_iter());
         let open = [AclMode::Open, AclMode::Closed].map(|mode| {
             let mut gains = Gains::default();
             gains.add_open_topics(&Protection { acls: Acls::default(), mode }, &later, ["t", "other"].into_iter());

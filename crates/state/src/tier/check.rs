@@ -59,17 +59,20 @@ impl TieredLog {
 
 impl Image {
     /// Returns for each running node the segment with the newest records among the partitions that it leads.
-    pub fn newest_tiered_segments(&self) -> BTreeMap<BrokerId, (LogId, TieredSegment)> {
-        let mut newest = BTreeMap::<BrokerId, (LogId, TieredSegment)>::new();
+    ///
+    /// Those without a replica on `viewer` come first, because that node may have uploaded the others again into a store of its own.
+    pub fn newest_tiered_segments(&self, viewer: BrokerId) -> BTreeMap<BrokerId, (LogId, TieredSegment)> {
+        let mut newest = BTreeMap::new();
         for (log, partition) in self.partitions().filter(|(_, partition)| self.is_active(partition.leader)) {
             let Some(last) = self.tier().log(log).and_then(|tiered| tiered.segment_before(tiered.end_offset())) else {
                 continue;
             };
-            if newest.get(&partition.leader).is_none_or(|(_, known)| known.newest_ms < last.newest_ms) {
-                newest.insert(partition.leader, (log, *last));
+            let rank = (!partition.replicas.contains(&viewer), last.newest_ms);
+            if newest.get(&partition.leader).is_none_or(|(known, _)| *known < rank) {
+                newest.insert(partition.leader, (rank, (log, *last)));
             }
         }
-        newest
+        newest.into_iter().map(|(leader, (_, segment))| (leader, segment)).collect()
     }
 }
 
