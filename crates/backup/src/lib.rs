@@ -9,7 +9,7 @@
 //! - `budget`, `error`
 //! - `lease`, `requests`
 //! - `access`, `catalogue`, `chain`, `configs`, `point`, `protection`, `server_state`
-//! - `dispute`, `hidden`, `schemas`, `successor`
+//! - `dispute`, `gains`, `hidden`, `schemas`, `successor`
 //! - `left_behind`
 //! - `create`, `delete`, `restore`, `verify`
 //! - `follow`, `takeover`

@@ -1,6 +1,5 @@
 //! Finds the schema of a value, and keeps the plan for each schema.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -14,7 +13,7 @@ use serde::de::IgnoredAny;
 use crate::evolve::{Source, evolve};
 use crate::mapping::{Mapping, TEXT_COLUMN};
 use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
-use crate::retired::with_retired;
+use crate::retired::{Retired, with_retired};
 use crate::shred::{Counter, Place, Shredder};
 use crate::step::Step;
 use crate::versions::evolve_version;
@@ -54,8 +53,7 @@ enum Encoding {
         schema: Arc<Schema>,
         /// See [`Schema::has_twin`].
         has_twin: bool,
-        /// The hashed names of the JSON properties that only earlier versions have, and that have no column.
-        retired: BTreeSet<u32>,
+        retired: Option<Retired>,
     },
     /// Connect's JSON with its schema.
     Connect,
@@ -258,7 +256,7 @@ impl Plans {
                 let (tree, retired) = with_retired(tree, id, &self.mapping, lookup.schemas)?;
                 (Ok(tree), retired)
             }
-            other => (other, BTreeSet::new()),
+            other => (other, None),
         };
         let has_twin = schema.has_twin(message);
         let planned = self.plan(tree, Encoding::Registered { schema, has_twin, retired }, lookup)?;
@@ -364,16 +362,19 @@ impl Plans {
         Ok(Ok(Arc::new(Plan { encoding, tree, step, earliest_ms: AtomicI64::new(i64::MAX) })))
     }
 
-    /// Returns whether an earlier version has some of a value's `undeclared` properties. The next plan gives them columns.
-    pub(crate) fn add_retired(&mut self, plan: &Plan, undeclared: &[(i32, u32)]) -> bool {
-        let Encoding::Registered { retired, .. } = &plan.encoding else { return false };
-        let (wanted, count) = (undeclared.iter().map(|(_, name)| name), self.mapping.inherited_properties.len());
-        self.mapping.inherited_properties.extend(wanted.filter(|name| retired.contains(name)));
-        let has_added = self.mapping.inherited_properties.len() > count;
-        if has_added {
-            self.clear();
+    /// Returns whether earlier versions have some of a value's `undeclared` properties, with types that fit. The next plan gives them columns.
+    pub(crate) fn add_retired(&mut self, plan: &Plan, payload: Payload<'_>, undeclared: &[(i32, u32)]) -> bool {
+        let Encoding::Registered { schema, retired: Some(Retired { names, tree }), .. } = &plan.encoding else {
+            return false;
+        };
+        let is_new = |name: &u32| names.contains(name) && !self.mapping.inherited_properties.contains(name);
+        let wanted = Vec::from_iter(undeclared.iter().map(|(_, name)| *name).filter(is_new));
+        if wanted.is_empty() || schema.visit(tree, payload, &mut Counter::default(), ()).is_err() {
+            return false;
         }
-        has_added
+        self.mapping.inherited_properties.extend(wanted);
+        self.clear();
+        true
     }
 
     fn clear(&mut self) {

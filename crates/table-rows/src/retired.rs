@@ -12,9 +12,31 @@ use crate::mapping::{Mapping, name_hash};
 use crate::record::{Schemas, Unavailable};
 use crate::versions::EARLIER_MAX;
 
+/// The properties that only earlier versions have, and that have no column.
+pub(crate) struct Retired {
+    /// Hashed.
+    pub(crate) names: BTreeSet<u32>,
+    /// The latest version with all of them.
+    pub(crate) tree: Type,
+}
+
 /// Returns the `tree` of the version `id`, with those properties of the earlier versions that have a column or [need one](Mapping::inherited_properties).
-/// The hashed names of their other properties follow.
 pub(crate) fn with_retired(
+    tree: Type,
+    id: i32,
+    mapping: &Mapping,
+    schemas: &mut dyn Schemas,
+) -> Result<(Type, Option<Retired>), Unavailable> {
+    let (used, names) = with_earlier(tree.clone(), id, mapping, schemas)?;
+    if names.is_empty() {
+        return Ok((used, None));
+    }
+    let all = Mapping { inherited_properties: &mapping.inherited_properties | &names, ..mapping.clone() };
+    Ok((used, Some(Retired { names, tree: with_earlier(tree, id, &all, schemas)?.0 })))
+}
+
+/// Also returns the hashed names of the properties that it leaves out.
+fn with_earlier(
     mut tree: Type,
     id: i32,
     mapping: &Mapping,

@@ -163,7 +163,7 @@ impl RowWriter {
         let mut shredder = Shredder::new(&mut self.group, self.options.is_upsert);
         let text = payload.bytes.trim_ascii();
         plan.shred(payload, &mut shredder)?;
-        if self.plans.add_retired(&plan, &shredder.undeclared) {
+        if self.plans.add_retired(&plan, payload, &shredder.undeclared) {
             self.group.discard_row();
             return self.write_value(record, lookup);
         }

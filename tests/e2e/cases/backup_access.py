@@ -541,3 +541,20 @@ def the_last_backup_of_a_deleted_topic_undoes_no_revocation_unasked(cx):
     destroy(cx, security.nodes)
     cx.broker.start()
     assert "brings back the login of user `bob`" in refused(cx, security, "backup restore pay --include users")
+
+
+@case(fresh=True, only_chronik=True)
+def a_recovery_follows_the_revocations_of_a_later_partial_backup_and_opens_no_topic(cx):
+    security = start_secured(cx, acl={"enabled": True, "allow_everyone_if_no_acl_found": True})
+    security.add_user("ann"), security.add_user("bob")
+    for line in "topic create pay", "topic create logs", "acl add --user ann --producer --topic pay", "backup create":
+        run_as(cx, security, ADMIN, line)
+    for line in "acl add --user bob --producer --topic pay", "acl remove --user ann --yes", "user delete ann --yes", "backup create logs":
+        run_as(cx, security, ADMIN, line)
+    destroy(cx, security.nodes)
+    cx.broker.start()
+    error = " ".join(run_as(cx, security, ADMIN, "backup restore", code=None).error.split())
+    assert "follows the later revocations" in error, error
+    for line in "user list", "acl list":
+        listed = run_as(cx, security, ADMIN, line).out
+        assert "bob" in listed and "ann" not in listed, (listed, error)

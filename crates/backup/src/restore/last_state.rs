@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use chronik_operations::acls::known_acl;
-use chronik_state::access::acl::{Acls, Permission};
+use chronik_state::access::acl::{Acls, Permission, Resource};
 use chronik_state::backup::exposure::{AclMode, Protection};
 use chronik_state::backup::gains::Gains;
 use chronik_tier::backup::{Acl, Contents, Repository, Summary};
@@ -25,6 +25,16 @@ pub(super) struct LastState {
     /// The words for the backup or the journal.
     pub(super) source: String,
     pub(super) contents: Contents,
+    /// It is of the point's cluster. Another one that has restored its topics may be a staging cluster.
+    pub(super) is_own: bool,
+}
+
+/// The places of later states.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// For the last point of a journal, which the restore has preferred to all backups. Their times are those of other clocks.
+    Journal,
+    Store,
 }
 
 struct Candidate {
@@ -49,7 +59,7 @@ pub(super) fn parts(options: &RestoreOptions, summary: &Summary, live: &Protecti
 
 pub(super) async fn find(
     point: (&Summary, &Contents),
-    mut parts: Vec<Part>,
+    (mut parts, scope): (Vec<Part>, Scope),
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Vec<LastState>, Error> {
@@ -57,7 +67,8 @@ pub(super) async fn find(
     if parts.is_empty() {
         return Ok(Vec::new());
     }
-    let (catalogue, mut states) = (Catalogue::load(repository).await?, Vec::new());
+    let catalogue = if scope == Scope::Store { Catalogue::load(repository).await? } else { Catalogue::default() };
+    let mut states = Vec::new();
     let unreadable = catalogue.unreadable.iter().find(|(id, _)| *id > id_at(point.0.point_ms));
     let mut doubt = unreadable.map(|(_, error)| error.to_string());
     for part in parts {
@@ -87,6 +98,14 @@ impl LastState {
             };
             point.acls.retain(|acl| !is_only(acl, Permission::Allow, &last));
             point.acls.extend(later.acls.iter().filter(|acl| is_only(acl, Permission::Deny, &own)).cloned());
+            // A topic without any ACL may be open to all.
+            let kept = saved_in(point).acls;
+            let topics = point.topics.iter().map(|topic| Resource::Topic(&topic.name));
+            let bare =
+                topics.filter(|topic| later.acl_mode != AclMode::Closed && kept.of_resource(*topic).next().is_none());
+            let closing = BTreeSet::from_iter(bare.flat_map(|topic| last.of_resource(topic)));
+            let closes = |acl: &&Acl| known_acl(acl).is_some_and(|acl| closing.contains(&acl));
+            point.acls.extend(later.acls.iter().filter(closes).cloned());
         }
         if !gains.is_empty() {
             let (source, gains) = (&self.source, describe(&gains));
@@ -145,7 +164,7 @@ async fn of_part(
         };
         match read {
             Ok(later) if is_related || !origins(contents).is_disjoint(&origins(&later)) => {
-                return Some(LastState { part, source: name, contents: later });
+                return Some(LastState { part, source: name, contents: later, is_own: cluster_id == point.cluster_id });
             }
             Ok(_) => _ = strangers.insert(cluster_id),
             Err(error) => *doubt = Some(error.to_string()),

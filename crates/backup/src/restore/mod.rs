@@ -47,6 +47,7 @@ use chronik_tier::backup::{Contents, Manifest, Repository, Settings, Topic};
 use chronik_units::text::harmless;
 use chronik_units::time::rfc3339;
 
+use self::last_state::Scope;
 use super::budget::Budget;
 use super::lease::until_interrupted;
 use super::options::{Part, RestoreOptions};
@@ -80,10 +81,10 @@ pub async fn run(
     // The own cluster knows better than its backups, and `exposure` compares with it.
     let mut access = last_state::parts(options, &summary, &live.protection);
     access.retain(|_| maker != maker::Maker::ThisCluster);
-    let last_states = Box::pin(last_state::find((&summary, &contents), access, repository, observer)).await?;
-    if options.is_whole() && options.backup.is_none() && options.until_ms.is_none() {
-        last_states.iter().for_each(|last| last.revoke(&mut contents, observer));
-    }
+    let wants_last = options.is_whole() && options.backup.is_none() && options.until_ms.is_none();
+    let scope = if wants_last && tail.adoption_number.is_some() { Scope::Journal } else { Scope::Store };
+    let last_states = Box::pin(last_state::find((&summary, &contents), (access, scope), repository, observer)).await?;
+    last_states.iter().filter(|last| wants_last && last.is_own).for_each(|last| last.revoke(&mut contents, observer));
     if tail.adoption_number.is_some() {
         crate::dispute::warn(repository, observer).await?;
     }

@@ -96,7 +96,7 @@ impl Restore<'_> {
 
     /// Compares the point with the last saved state of its cluster.
     async fn check_last_state(&self, last: &LastState) -> Result<(), Error> {
-        let LastState { part, ref source, contents: ref later } = *last;
+        let LastState { part, ref source, contents: ref later, .. } = *last;
         let (mut gains, saved) = (Gains::default(), self.contents);
         if part == Part::Users && !saved.users.is_empty() {
             let added = BTreeSet::from_iter(access::missing_users(self.cluster, &saved.users).await?);

@@ -2,7 +2,7 @@
 
 use chronik_iceberg::{Field, Type};
 use chronik_schema::Format;
-use chronik_table_rows::{Mapping, MappingError, Options, Record, RowWriter};
+use chronik_table_rows::{Mapping, MappingError, Options, Pushed, Record, RowWriter};
 use serde_json::{Value, json};
 
 use crate::{APPEND, Table, avro};
@@ -733,6 +733,9 @@ fn a_json_property_that_a_version_has_dropped_keeps_filling_its_column() {
         assert_eq!((next.columns().as_str(), next.writer.mapping().split_columns()), (all, 0));
         assert_eq!(next.values()[1], value);
     }
+    let mut new = Table::of(Format::Json, &[version(",'coupon':{'type':'string'}"), version("")]);
+    assert!(matches!(new.send_bytes(r#"{"items":[{"n":1}],"coupon":5}"#), Pushed::Row { is_bad: false, .. }));
+    assert_eq!(new.columns(), "items [(n long)]");
 }
 
 #[test]
