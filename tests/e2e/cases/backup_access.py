@@ -523,6 +523,11 @@ def a_restore_heeds_the_revocations_of_a_successor_and_of_a_damaged_store(cx):
     assert f"backup {second} shows later revocations" in refused(cx, security, f"backup restore --backup {first}")
     damaged.write_bytes(saved)
 
+    # A drill that keeps the user, and backs up later, does not hide that.
+    run_as(cx, security, ADMIN, f"backup restore --backup {first} --allow-wider-access")
+    backup(), lose_cluster()
+    assert f"backup {last} shows later revocations" in refused(cx, security, f"backup restore --backup {first}")
+
     # The last backup has no user at all.
     run_as(cx, security, ADMIN, f"backup restore --backup {first} --allow-wider-access")
     run_as(cx, security, ADMIN, "topic delete pay --yes")

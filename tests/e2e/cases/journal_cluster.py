@@ -132,6 +132,7 @@ def an_automatic_restore_reports_the_points_after_the_exact_one_and_follows_thei
     journal.wait()
     odd.stop()
     commands.run(cx, "user", "delete", "eve", "--yes", bootstrap=other.bootstrap)
+    commands.run(cx, "user", "add", "ann", stdin="dummy-password\n", bootstrap=other.bootstrap)
     deleted_ms = time.time() * 1000
 
     def goes_on():
@@ -142,4 +143,5 @@ def an_automatic_restore_reports_the_points_after_the_exact_one_and_follows_thei
     destroy(cx, cluster.nodes)
     journal.start().wait()
     journal.problem("RESTORE_INCOMPLETE", "has no exact point")
-    assert "eve" not in commands.run(cx, "user", "list").out
+    users = commands.run(cx, "user", "list").out
+    assert "ann" in users and "eve" not in users, users

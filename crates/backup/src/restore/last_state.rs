@@ -4,10 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use chronik_operations::acls::known_acl;
-use chronik_state::access::acl::{Acls, Permission, Resource};
+use chronik_state::access::acl::Resource;
 use chronik_state::backup::exposure::{AclMode, Protection};
 use chronik_state::backup::gains::Gains;
-use chronik_tier::backup::{Acl, Contents, Repository, Summary};
+use chronik_tier::backup::journal::Entry;
+use chronik_tier::backup::{Contents, Repository, Summary};
 use chronik_units::text::harmless;
 
 use super::skipped::has_skipped;
@@ -59,11 +60,10 @@ pub(super) fn parts(options: &RestoreOptions, summary: &Summary, live: &Protecti
 
 pub(super) async fn find(
     point: (&Summary, &Contents),
-    (mut parts, scope): (Vec<Part>, Scope),
+    (parts, scope): (Vec<Part>, Scope),
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Vec<LastState>, Error> {
-    parts.retain(|part| *part != Part::Users || !point.1.users.is_empty());
     if parts.is_empty() {
         return Ok(Vec::new());
     }
@@ -72,9 +72,9 @@ pub(super) async fn find(
     let unreadable = catalogue.unreadable.iter().find(|(id, _)| *id > id_at(point.0.point_ms));
     let mut doubt = unreadable.map(|(_, error)| error.to_string());
     for part in parts {
-        states.extend(of_part(point, part, (repository, &catalogue), &mut doubt).await);
+        states.extend(of_part(point, (part, scope), (repository, &catalogue), &mut doubt).await);
     }
-    if let Some(doubt) = doubt {
+    if let Some(doubt) = doubt.filter(|_| !(point.1.users.is_empty() && point.1.acls.is_empty())) {
         observer.remark(&harmless(&format!(
             "warning: the restore cannot compare its users and ACLs with the last saved ones: {doubt}. Repeat any revocation"
         )));
@@ -83,29 +83,22 @@ pub(super) async fn find(
 }
 
 impl LastState {
-    /// Takes the revoked access out of the `point`. Unlike records, access need not agree with the transactions of an exact point.
-    pub(super) fn revoke(&self, point: &mut Contents, observer: &dyn Observer) {
+    /// Replaces the part in `point`. Unlike records, access need not agree with the transactions of an exact point.
+    pub(super) fn replace(&self, point: &mut Contents, observer: &dyn Observer) {
         let (mut gains, later) = (Gains::default(), &self.contents);
         if self.part == Part::Users {
             gains.add_users(&keys(&point.users), &keys(&later.users));
-            let names = BTreeSet::from_iter(point.users.drain(..).map(|credential| credential.user));
-            point.users.extend(later.users.iter().filter(|credential| names.contains(&credential.user)).cloned());
+            point.users.clone_from(&later.users);
         } else {
             let (own, last) = (saved_in(point).acls, saved_in(later).acls);
             gains.add_acls(&own, &last);
-            let is_only = |acl: &Acl, permission, other: &Acls| {
-                known_acl(acl).is_some_and(|acl| acl.permission == permission && !other.contains(&acl))
-            };
-            point.acls.retain(|acl| !is_only(acl, Permission::Allow, &last));
-            point.acls.extend(later.acls.iter().filter(|acl| is_only(acl, Permission::Deny, &own)).cloned());
-            // A topic without any ACL may be open to all.
-            let kept = saved_in(point).acls;
+            // A topic that was deleted with its ACLs could be open to all without them.
             let topics = point.topics.iter().map(|topic| Resource::Topic(&topic.name));
             let bare =
-                topics.filter(|topic| later.acl_mode != AclMode::Closed && kept.of_resource(*topic).next().is_none());
-            let closing = BTreeSet::from_iter(bare.flat_map(|topic| last.of_resource(topic)));
-            let closes = |acl: &&Acl| known_acl(acl).is_some_and(|acl| closing.contains(&acl));
-            point.acls.extend(later.acls.iter().filter(closes).cloned());
+                topics.filter(|topic| later.acl_mode != AclMode::Closed && last.of_resource(*topic).next().is_none());
+            let kept = BTreeSet::from_iter(bare.flat_map(|topic| own.of_resource(topic)));
+            point.acls.retain(|acl| known_acl(acl).is_some_and(|acl| kept.contains(&acl)));
+            point.acls.extend_from_slice(&later.acls);
         }
         if !gains.is_empty() {
             let (source, gains) = (&self.source, describe(&gains));
@@ -116,13 +109,15 @@ impl LastState {
     }
 }
 
+/// Returns the last state of each cluster.
+///
 /// A damaged state gives way to the one before it, because an earlier point is the way out of such damage. Its error is the `doubt`.
 async fn of_part(
     (point, contents): (&Summary, &Contents),
-    part: Part,
+    (part, scope): (Part, Scope),
     (repository, catalogue): (&Repository, &Catalogue),
     doubt: &mut Option<String>,
-) -> Option<LastState> {
+) -> Vec<LastState> {
     let chain = Chain::new(repository);
     let with_part = catalogue.summaries.iter().filter(|summary| !has_skipped(summary, part));
     let mut candidates = Vec::from_iter(with_part.map(|summary| Candidate {
@@ -131,48 +126,65 @@ async fn of_part(
         source: Source::Backup(summary.id.clone()),
         is_related: summary.cluster_id == point.cluster_id,
     }));
-    match chain.last_readable().await {
-        Ok((_, stored)) => {
-            let head = &stored.entry.head;
+    match newest_point(&chain).await {
+        Ok(Some(Entry { head, skipped, .. })) if !skipped.contains(part.name()) => {
             let has_written = |base: &Summary| head.owns_base(base.journal_id) && base.cluster_id == point.cluster_id;
-            let newest = head.newest_number.filter(|_| !stored.entry.skipped.contains(part.name()));
-            candidates.extend(newest.map(|number| Candidate {
+            // The point of a journal names the cluster of its base, which may be a predecessor.
+            let cluster_id = if scope == Scope::Journal { &point.cluster_id } else { &head.cluster_id };
+            candidates.push(Candidate {
                 point_ms: head.newest_ms,
-                cluster_id: head.cluster_id.clone(),
-                source: Source::Journal(number),
-                is_related: head.cluster_id == point.cluster_id || catalogue.summaries.iter().any(has_written),
-            }));
+                cluster_id: cluster_id.clone(),
+                source: Source::Journal(head.number),
+                is_related: *cluster_id == point.cluster_id || catalogue.summaries.iter().any(has_written),
+            });
         }
+        Ok(_) => {}
         Err(error) => *doubt = Some(error.to_string()),
     }
     // A cluster that has run beside the point's is no successor, although it may have a copy of its topics.
     let own = candidates.iter().filter(|it| it.cluster_id == point.cluster_id);
     let own_until_ms = own.map(|it| it.point_ms).fold(point.point_ms, i64::max);
     let earlier = catalogue.summaries.iter().filter(|summary| summary.point_ms <= own_until_ms);
-    let mut strangers = BTreeSet::from_iter(earlier.map(|summary| summary.cluster_id.clone()));
-    candidates.retain(|it| it.point_ms > point.point_ms);
+    let strangers = BTreeSet::from_iter(earlier.map(|summary| &summary.cluster_id));
+    candidates.retain(|it| it.point_ms > point.point_ms && (it.is_related || !strangers.contains(&it.cluster_id)));
     candidates.sort_by_key(|it| Reverse(it.point_ms));
+    let (mut clusters, mut newest) = (BTreeSet::new(), Vec::new());
     for Candidate { cluster_id, source, is_related, .. } in candidates {
-        if !is_related && strangers.contains(&cluster_id) {
+        if clusters.contains(&cluster_id) {
             continue;
         }
-        let (name, read) = match source {
+        let (source, read) = match source {
             Source::Backup(id) => {
                 (format!("backup {id}"), repository.manifest(&id).await.map(|it| it.contents).map_err(Error::from))
             }
             Source::Journal(number) => ("the journal".to_owned(), chain.contents_at(number).await),
         };
         match read {
-            Ok(later) if is_related || !origins(contents).is_disjoint(&origins(&later)) => {
-                return Some(LastState { part, source: name, contents: later, is_own: cluster_id == point.cluster_id });
+            Ok(contents) => {
+                newest.push((LastState { part, source, contents, is_own: cluster_id == point.cluster_id }, is_related));
+                clusters.insert(cluster_id);
             }
-            Ok(_) => _ = strangers.insert(cluster_id),
             Err(error) => *doubt = Some(error.to_string()),
         }
     }
-    None
+    // The topics of a successor name only those of the cluster before it.
+    let (mut known, mut states) = (origins(contents), Vec::new());
+    for (state, is_related) in newest.into_iter().rev() {
+        let mut own = origins(&state.contents);
+        if is_related || !known.is_disjoint(&own) {
+            known.append(&mut own);
+            states.push(state);
+        }
+    }
+    states
 }
 
-fn origins(contents: &Contents) -> BTreeSet<&String> {
-    contents.topics.iter().flat_map(|topic| topic.origin_id.iter().chain([&topic.id])).collect()
+/// The last entry may be the seal of a cluster that has only begun to restore.
+async fn newest_point(chain: &Chain<'_>) -> Result<Option<Entry>, Error> {
+    let Some(number) = chain.last_readable().await?.1.entry.head.newest_number else { return Ok(None) };
+    Ok(Some(chain.read(number).await?.entry))
+}
+
+fn origins(contents: &Contents) -> BTreeSet<String> {
+    contents.topics.iter().flat_map(|topic| topic.origin_id.iter().chain([&topic.id])).cloned().collect()
 }

@@ -55,7 +55,7 @@ use super::requests::patiently;
 use super::{access, configs};
 use crate::error::Error;
 use crate::progress::Observer;
-use crate::protection::Live;
+use crate::protection::{Live, saved_in};
 
 pub use state::mark_restored;
 
@@ -75,16 +75,27 @@ pub async fn run(
     observer: &dyn Observer,
 ) -> Result<Restored, Error> {
     let live = patiently(cluster, async || Live::read(cluster).await).await?;
-    let plan::Plan { manifest: Manifest { mut summary, mut contents }, tail, saved_acls: saved, foreign_ids, maker } =
-        Box::pin(plan::make(options, cluster, live.checks_acls(), repository, observer)).await?;
-    exposure::fit_acls(options, &mut contents, &live, observer)?;
+    let plan::Plan {
+        manifest: Manifest { mut summary, mut contents },
+        tail,
+        saved_acls: mut saved,
+        foreign_ids,
+        maker,
+    } = Box::pin(plan::make(options, cluster, live.checks_acls(), repository, observer)).await?;
     // The own cluster knows better than its backups, and `exposure` compares with it.
     let mut access = last_state::parts(options, &summary, &live.protection);
     access.retain(|_| maker != maker::Maker::ThisCluster);
     let wants_last = options.is_whole() && options.backup.is_none() && options.until_ms.is_none();
     let scope = if wants_last && tail.adoption_number.is_some() { Scope::Journal } else { Scope::Store };
-    let last_states = Box::pin(last_state::find((&summary, &contents), (access, scope), repository, observer)).await?;
-    last_states.iter().filter(|last| wants_last && last.is_own).for_each(|last| last.revoke(&mut contents, observer));
+    let mut last_states =
+        Box::pin(last_state::find((&summary, &contents), (access, scope), repository, observer)).await?;
+    for last in last_states.extract_if(.., |last| wants_last && last.is_own) {
+        last.replace(&mut contents, observer);
+        if last.part == Part::Acls {
+            saved = saved_in(&contents);
+        }
+    }
+    exposure::fit_acls(options, &mut contents, &live, observer)?;
     if tail.adoption_number.is_some() {
         crate::dispute::warn(repository, observer).await?;
     }

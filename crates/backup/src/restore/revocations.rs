@@ -96,12 +96,15 @@ impl Restore<'_> {
 
     /// Compares the point with the last saved state of its cluster.
     async fn check_last_state(&self, last: &LastState) -> Result<(), Error> {
-        let LastState { part, ref source, contents: ref later, .. } = *last;
+        let LastState { part, ref source, contents: ref later, is_own } = *last;
         let (mut gains, saved) = (Gains::default(), self.contents);
         if part == Part::Users && !saved.users.is_empty() {
             let added = BTreeSet::from_iter(access::missing_users(self.cluster, &saved.users).await?);
             let added = saved.users.iter().filter(|credential| added.contains(credential.user.as_str()));
             gains.add_users(&keys(added), &keys(&later.users));
+        }
+        if part == Part::Users && !later.users.is_empty() {
+            self.warn_of_file_passwords(last).await;
         }
         if part == Part::Acls {
             let with_live = |saved: &Contents| {
@@ -116,7 +119,26 @@ impl Restore<'_> {
             return Ok(());
         }
         let what = format!("{source} shows later revocations, and the restore brings back {}", describe(&gains));
-        self.need_consent(&what, &format!("add {CONSENT}, and repeat the revocations before clients connect"))
+        let fix = format!("add {CONSENT}, and repeat the revocations before clients connect");
+        match is_own {
+            true => self.need_consent(&what, &fix),
+            false => self.need_consent(
+                &format!("{what}. That is of another cluster, which has continued this one or restored its topics"),
+                &format!("{fix}\nor only add it, if that cluster is a staging cluster or a drill"),
+            ),
+        }
+    }
+
+    /// Names the users whose password from a file a stored one has replaced after the point.
+    async fn warn_of_file_passwords(&self, LastState { source, contents: later, .. }: &LastState) {
+        let mut users = access::configured_users(self.cluster, &later.users).await.unwrap_or_default();
+        self.contents.users.iter().for_each(|credential| _ = users.remove(credential.user.as_str()));
+        if !users.is_empty() {
+            let users = listed("user", &Vec::from_iter(users.into_keys()));
+            self.warn(&format!(
+                "only {source} has a stored password of {users}, so any password from a file applies. Replace it with `user add`"
+            ));
+        }
     }
 
     /// Compares a cluster without topics with the saved state. An abandoned restore may have left users and ACLs in it.
