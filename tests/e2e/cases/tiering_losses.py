@@ -273,6 +273,22 @@ def a_listing_leads_to_an_upload_with_the_aborted_transactions(cx):
 
 
 @cluster_case
+def a_new_replica_uploads_what_it_has_copied_from_the_store(cx):
+    _, topic = replicated(cx, store := S3(cx), 5, [1])
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
+    topic.alter(KEEPS_ALL)
+    first, later = object_with(store, 50), object_with(store, 350)
+    held = store.fail("slow", methods=("GET",), path=later, delay_s=20)
+    commands.run(cx, "cluster", "move", "-t", topic.name, "-p", 0, "--to", 2, "--no-wait")
+    eventually(lambda: held.hits, "the new replica has copied the first segments", timeout_s=60)
+    for key in first, index_of(first), later, index_of(later):
+        store.delete(key)
+    store.heal()
+    eventually(lambda: parts_with(topic, 50), "it uploads the first segment again", timeout_s=120)
+
+
+@cluster_case
 def a_move_takes_the_last_copy_along(cx):
     cluster, topic = replicated(cx, store := S3(cx), 4, [1])
     store.fail("forbidden", methods=("PUT",), path=".part")

@@ -314,7 +314,8 @@ impl Check {
     }
 
     async fn replace(&self, worker: &Worker) -> Result<(), String> {
-        let (segment, stable_offset) = (self.wanted.segment, self.partition.last_stable_offset());
+        let committed = self.partition.with_local(|local| self.tiered.log.committed_until(local));
+        let (segment, stable_offset) = (self.wanted.segment, self.partition.log.last_stable_offset(committed));
         let span = self.partition.with_local(|local| self.tiered.log.replacement(&segment, local, stable_offset));
         let span = span.ok_or_else(|| TierError::PartialCopy.to_string())?;
         let upload = SegmentUpload {

@@ -158,7 +158,8 @@ impl World {
         if Some(&self.stores[*store]).filter(|store| !store.is_down)?.read(directory).is_some() {
             return Some(());
         }
-        let span = tiered(image).replacement(segment, replica.view(), replica.high_watermark)?;
+        let log = tiered(image);
+        let span = log.replacement(segment, replica.view(), log.committed_until(replica.view()))?;
         let entries =
             replica.records.range(span.base_offset..span.end_offset).map(|(at, epoch)| (*at, *epoch)).collect();
         self.claim(id)?;

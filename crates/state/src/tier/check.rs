@@ -48,6 +48,12 @@ impl TieredLog {
         self.segments_from(end_offset).take_while(is_lost).last().map_or(end_offset, |last| last.end_offset)
     }
 
+    /// Returns the end of a replica's committed records. One that has only copied from the store has got no high watermark yet.
+    pub fn committed_until(&self, local: LocalLog<'_>) -> Offset {
+        let tiered_end = self.end_offset().min(local.end_offset);
+        if self.agrees_before(tiered_end, local) { tiered_end.max(local.high_watermark) } else { local.high_watermark }
+    }
+
     /// Returns the range that a replica uploads for a lost segment, if it has all records of that which are not deleted.
     pub fn replacement(&self, segment: &TieredSegment, local: LocalLog<'_>, stable_offset: Offset) -> Option<Span> {
         let span = Span::of(segment).rest_from(self.start_offset())?;
@@ -361,6 +367,8 @@ mod tests {
         };
         assert_eq!(checks(&epochs), [(25, true), (30, true), (40, false)]);
         assert_eq!(checks(&diverged), [(25, true), (30, true)]);
+        let committed = |epochs| log.committed_until(LocalLog { end_offset: 45, high_watermark: 25, ..local(epochs) });
+        assert_eq!([committed(&epochs), committed(&diverged)], [45, 25]);
         let kept =
             |base, lost| log.last_copy_from(&segment(base), &lost, LocalLog { end_offset: 45, ..local(&epochs) });
         assert_eq!(
