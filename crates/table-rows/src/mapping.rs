@@ -300,10 +300,17 @@ impl Mapping {
             .count()
     }
 
-    /// Counts the columns whose field may have further values in another, as after a change of its type.
+    /// Counts the columns whose field may have further values in another, as after a change of its type, and those that a
+    /// rebuild has lost to `_raw`.
     pub fn split_columns(&self) -> usize {
         let others = self.origins.values().filter_map(|origin| origin.split_from);
-        others.filter(|id| *id == RAW_FIELD_ID || self.origins.contains_key(id)).count()
+        others.filter(|id| *id == RAW_FIELD_ID || self.origins.contains_key(id)).count() + self.lost_properties()
+    }
+
+    fn lost_properties(&self) -> usize {
+        let in_raw = self.undeclared.values().flatten().filter(|name| self.inherited_properties.contains(name));
+        let with_column = BTreeSet::from_iter(self.origins.values().map(|origin| name_hash(&origin.name)));
+        in_raw.filter(|name| !with_column.contains(name)).count()
     }
 
     pub(crate) fn note_undeclared(&mut self, names: &[(i32, u32)]) {

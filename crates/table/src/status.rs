@@ -206,8 +206,8 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
                  version. Tell such rows apart by `_schema_id`";
     let split = "the values of a field may lie in two columns, so a query of one misses rows: the field has got another type, as \
                  in `price_double` beside `price`, or another name that the table cannot follow. Read both with `coalesce`. Or some \
-                 rows had no schema with the field, and have it in `_raw` or `_text`: register a JSON Schema for those without a schema ID, \
-                 and run `table rebuild`";
+                 rows had no schema with the field, and have it in `_raw` or `_text`, also after a rebuild without the version that had it: \
+                 register a JSON Schema with the field for those without a schema ID, and run `table rebuild`";
     let stale = format!(
         "keys are in several partitions, or the writer has restarted before it had caught up, so rows may be doubled or stale ({stale_rows}). {fix}"
     );

@@ -708,6 +708,21 @@ fn a_field_with_two_columns_is_counted() {
 }
 
 #[test]
+fn a_new_table_names_json_properties_that_differ_in_case_as_an_old_one_has() {
+    let version = |name: &str| format!("{{'type':'object','properties':{{'{name}':{{'type':'integer'}}}}}}");
+    let mut old = Table::of(Format::Json, &[version("userID")]);
+    old.send_bytes(r#"{"userID":1}"#);
+    old.register(Format::Json, &version("userId"));
+    old.commit();
+    old.send_bytes(r#"{"userId":2}"#);
+    let mut new = Table::of(Format::Json, &[version("userID"), version("userId")]);
+    new.send_bytes(r#"{"userID":1}"#);
+    new.send_bytes(r#"{"userId":2}"#);
+    let expected = json!([{"userID": 1}, {"userId_2": 2}]);
+    assert_eq!([old.values(), new.values()], [expected.clone(), expected]);
+}
+
+#[test]
 fn a_json_property_that_a_version_has_dropped_keeps_filling_its_column() {
     let object = |properties: &str| format!("{{'type':'object','properties':{{{properties}}}}}");
     let version = |extra: &str| {
@@ -733,6 +748,12 @@ fn a_json_property_that_a_version_has_dropped_keeps_filling_its_column() {
         assert_eq!((next.columns().as_str(), next.writer.mapping().split_columns()), (all, 0));
         assert_eq!(next.values()[1], value);
     }
+    let mut rebuilt = Table::of(Format::Json, &[version("")]);
+    rebuilt.writer = RowWriter::new(table.writer.mapping().successor(), APPEND);
+    rebuilt.send_bytes(r#"{"items":[],"other":1}"#);
+    assert_eq!(rebuilt.writer.mapping().split_columns(), 0);
+    rebuilt.send_bytes(r#"{"items":[],"coupon":"B"}"#);
+    assert_eq!(rebuilt.writer.mapping().split_columns(), 1, "the version with the column is deleted");
     let mut new = Table::of(Format::Json, &[version(",'coupon':{'type':'string'}"), version("")]);
     assert!(matches!(new.send_bytes(r#"{"items":[{"n":1}],"coupon":5}"#), Pushed::Row { is_bad: false, .. }));
     assert_eq!(new.columns(), "items [(n long)]");
