@@ -58,7 +58,10 @@ fn arrange(columns: &mut [Column], parent: &str, mapping: &Mapping) {
     unnamed.sort_by_key(first_use);
     places.iter().zip(unnamed).for_each(|(place, column)| columns[*place] = column);
     let mut names = Names::of(columns, parent.is_empty());
-    places.sort_by_key(|place| needs_other_name(&origins[&columns[*place].id]));
+    places.sort_by_key(|place| {
+        let origin = &origins[&columns[*place].id];
+        (mapping.is_new_property(origin), needs_other_name(origin))
+    });
     for place in places {
         let is_branch = first_use(&columns[place]).is_some_and(|first| first.is_branch);
         let named = columns.iter().filter(|other| !other.name.is_empty());

@@ -198,7 +198,7 @@ impl Evolver<'_> {
             }
         }
         let mut names = Names::of(columns, depth == 1);
-        unnamed.sort_by_key(|id| needs_other_name(&self.origins[id]));
+        unnamed.sort_by_key(|id| (self.before.is_new_property(&self.origins[id]), needs_other_name(&self.origins[id])));
         for id in unnamed {
             let index = columns.iter().position(|column| column.id == id).expect("a filled column stays");
             let former =

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use chronik_iceberg::{Field as Column, Type};
 
 use crate::mapping::{Mapping, Origin, Origins, name_hash};
+use crate::paths;
 
 /// The paths of former names under which one struct is known.
 const PATHS_MAX: usize = 8;
@@ -21,7 +22,9 @@ impl Mapping {
         collect_renames(&self.fields, &[String::new()], &self.origins, &mut inherited_renames);
         let properties = self.origins.values().filter(|origin| origin.is_of_json_schema());
         let inherited_properties = properties.map(|origin| name_hash(&origin.name)).collect();
-        Mapping { inherited, inherited_renames, inherited_properties, ..Mapping::default() }
+        let mut inherited_paths = self.raw_paths.clone();
+        paths::visit(self, &mut |path, _, origin| inherited_paths.extend(origin.is_of_json_schema().then_some(path)));
+        Mapping { inherited, inherited_renames, inherited_properties, inherited_paths, ..Mapping::default() }
     }
 
     /// Forgets the renames of the replaced tables, so that none counts as missed.

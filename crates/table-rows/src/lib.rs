@@ -10,7 +10,7 @@
 //!
 //! - `error`, `limits`, `record`, `span`
 //! - `checksum`, `layout`, `mapping`
-//! - `chunk`, `identity`, `step`
+//! - `chunk`, `identity`, `paths`, `step`
 //! - `inherited`
 //! - `arrange`, `convert`, `input`, `placeholder`, `row_group`, `statistics`
 //! - `evolve`, `file`, `keys`, `shred`
@@ -36,6 +36,7 @@ mod layout;
 mod limits;
 mod mapping;
 mod merge;
+mod paths;
 mod placeholder;
 mod plans;
 mod record;

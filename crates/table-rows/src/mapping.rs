@@ -38,6 +38,7 @@ pub(crate) const TEXT_COLUMN: &str = "_text";
 const NOTED_SCHEMAS_MAX: usize = 256;
 /// For one struct. From this number on, any name in it counts as one of them.
 pub(crate) const UNDECLARED_NAMES_MAX: usize = 64;
+/// From this number on, any name in a further struct counts.
 const UNDECLARED_STRUCTS_MAX: usize = 32;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -59,6 +60,10 @@ pub struct Mapping {
     /// The hashed names of the JSON properties that keep a column although the latest version lacks them: they had one in the
     /// replaced table, or a record has had them.
     pub(crate) inherited_properties: BTreeSet<u32>,
+    /// The [paths](crate::paths) of the JSON properties that had a column in a replaced table.
+    pub(crate) inherited_paths: BTreeSet<u32>,
+    /// The paths of the properties that a row has only in `_raw`, although they have or have had a column.
+    pub(crate) raw_paths: BTreeSet<u32>,
 }
 
 /// By field ID. A column that another program has added has no origin, and gets nulls.
@@ -137,6 +142,10 @@ struct Property<T> {
     undeclared: BTreeMap<i32, BTreeSet<u32>>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     inherited_properties: BTreeSet<u32>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    inherited_paths: BTreeSet<u32>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    raw_paths: BTreeSet<u32>,
 }
 
 pub(crate) fn name_hash(name: &str) -> u32 {
@@ -207,6 +216,8 @@ impl Default for Mapping {
             ranks,
             undeclared,
             inherited_properties,
+            inherited_paths: BTreeSet::new(),
+            raw_paths: BTreeSet::new(),
         }
     }
 }
@@ -242,6 +253,8 @@ impl Mapping {
             ranks: stored.ranks,
             undeclared: stored.undeclared,
             inherited_properties: stored.inherited_properties,
+            inherited_paths: stored.inherited_paths,
+            raw_paths: stored.raw_paths,
         })
     }
 
@@ -300,17 +313,10 @@ impl Mapping {
             .count()
     }
 
-    /// Counts the columns whose field may have further values in another, as after a change of its type, and those that a
-    /// rebuild has lost to `_raw`.
+    /// Counts the columns whose field may have further values in another, as after a change of its type, or in `_raw`.
     pub fn split_columns(&self) -> usize {
         let others = self.origins.values().filter_map(|origin| origin.split_from);
-        others.filter(|id| *id == RAW_FIELD_ID || self.origins.contains_key(id)).count() + self.lost_properties()
-    }
-
-    fn lost_properties(&self) -> usize {
-        let in_raw = self.undeclared.values().flatten().filter(|name| self.inherited_properties.contains(name));
-        let with_column = BTreeSet::from_iter(self.origins.values().map(|origin| name_hash(&origin.name)));
-        in_raw.filter(|name| !with_column.contains(name)).count()
+        others.filter(|id| *id == RAW_FIELD_ID || self.origins.contains_key(id)).count() + self.raw_paths.len()
     }
 
     pub(crate) fn note_undeclared(&mut self, names: &[(i32, u32)]) {
@@ -324,10 +330,10 @@ impl Mapping {
 
     /// Returns the column in which earlier rows may have the values of a new one: `_raw`, `_text`, or for a new `_text` a typed one.
     pub(crate) fn earlier_place(&self, parent_id: i32, name: &str) -> Option<i32> {
-        let is_undeclared = self
-            .undeclared
-            .get(&parent_id)
-            .is_some_and(|names| names.len() >= UNDECLARED_NAMES_MAX || names.contains(&name_hash(name)));
+        let is_undeclared = match self.undeclared.get(&parent_id) {
+            Some(names) => names.len() >= UNDECLARED_NAMES_MAX || names.contains(&name_hash(name)),
+            None => self.undeclared.len() >= UNDECLARED_STRUCTS_MAX,
+        };
         let changes_typing = |(_, origin): &(&i32, &Origin)| {
             name == TEXT_COLUMN || (origin.name == TEXT_COLUMN && self.origins.len() == 1)
         };
@@ -336,6 +342,11 @@ impl Mapping {
             .first_key_value()
             .filter(changes_typing)
             .map(|(id, _)| *id))
+    }
+
+    /// Orders the columns that want one name. JSON is typed by the latest version, so the order of its records does not tell.
+    pub(crate) fn is_new_property(&self, origin: &Origin) -> bool {
+        !self.inherited_properties.contains(&name_hash(&origin.name))
     }
 
     /// Returns the number that stands for a schema in the [`Origins`].
@@ -370,6 +381,8 @@ impl Mapping {
             ranks,
             undeclared: self.undeclared.clone(),
             inherited_properties: self.inherited_properties.clone(),
+            inherited_paths: self.inherited_paths.clone(),
+            raw_paths: self.raw_paths.clone(),
         })
         .expect("the keys are numbers and strings")
     }

@@ -11,7 +11,9 @@ use rustc_hash::FxHashMap;
 use serde::de::IgnoredAny;
 
 use crate::evolve::{Source, evolve};
+use crate::limits::COLUMNS_MAX;
 use crate::mapping::{Mapping, TEXT_COLUMN};
+use crate::paths::Paths;
 use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
 use crate::retired::{Retired, with_retired};
 use crate::shred::{Counter, Place, Shredder};
@@ -35,6 +37,8 @@ pub(crate) struct Plans {
     /// By [`plan_key`]; `None` for values without a schema.
     by_schema: FxHashMap<Option<(i32, usize, usize)>, Planned>,
     by_prefix: Vec<(Vec<u8>, Planned)>,
+    /// Of the present mapping, once a record has needed them.
+    paths: Option<Paths>,
     bytes: usize,
 }
 
@@ -54,6 +58,8 @@ enum Encoding {
         /// See [`Schema::has_twin`].
         has_twin: bool,
         retired: Option<Retired>,
+        /// The tree has properties that only earlier versions have.
+        has_retired: bool,
     },
     /// Connect's JSON with its schema.
     Connect,
@@ -78,6 +84,8 @@ pub(crate) enum Obstacle {
 pub(crate) struct Lookup<'a> {
     pub(crate) schemas: &'a mut dyn Schemas,
     pub(crate) may_change_columns: bool,
+    /// The value does not fit the properties of earlier versions, so the latest one alone types it.
+    pub(crate) skips_retired: bool,
     /// Gets the ID of the schema, also if the value is bad.
     pub(crate) schema_id: Option<i32>,
 }
@@ -94,6 +102,7 @@ impl Plans {
             latest: None,
             by_schema,
             by_prefix,
+            paths: None,
             bytes: 0,
         }
     }
@@ -247,19 +256,20 @@ impl Plans {
         framed: Option<usize>,
         lookup: &mut Lookup<'_>,
     ) -> Result<Arc<Plan>, Obstacle> {
-        let (key, message) = (Some(plan_key(id, &schema, framed.unwrap_or(usize::MAX))), framed.unwrap_or(0));
+        let unframed = usize::MAX - usize::from(lookup.skips_retired);
+        let (key, message) = (Some(plan_key(id, &schema, framed.unwrap_or(unframed))), framed.unwrap_or(0));
         if let Some(planned) = self.by_schema.get(&key) {
             return Ok(planned.clone()?);
         }
-        let (tree, retired) = match schema.tree(message) {
-            Ok(tree) if framed.is_none() && !self.unwraps_debezium => {
-                let (tree, retired) = with_retired(tree, id, &self.mapping, lookup.schemas)?;
-                (Ok(tree), retired)
+        let (has_retired, tree, retired) = match schema.tree(message) {
+            Ok(latest) if framed.is_none() && !self.unwraps_debezium && !lookup.skips_retired => {
+                let (tree, retired) = with_retired(latest.clone(), id, &self.mapping, lookup.schemas)?;
+                (tree != latest, Ok(tree), retired)
             }
-            other => (other, None),
+            other => (false, other, None),
         };
         let has_twin = schema.has_twin(message);
-        let planned = self.plan(tree, Encoding::Registered { schema, has_twin, retired }, lookup)?;
+        let planned = self.plan(tree, Encoding::Registered { schema, has_twin, retired, has_retired }, lookup)?;
         self.by_schema.insert(key, planned.clone());
         Ok(planned?)
     }
@@ -357,7 +367,7 @@ impl Plans {
             self.has_new_columns = true;
             self.clear();
         }
-        self.mapping = mapping;
+        (self.mapping, self.paths) = (mapping, None);
         self.bytes += plan_bytes(&tree);
         Ok(Ok(Arc::new(Plan { encoding, tree, step, earliest_ms: AtomicI64::new(i64::MAX) })))
     }
@@ -375,6 +385,18 @@ impl Plans {
         self.mapping.inherited_properties.extend(wanted);
         self.clear();
         true
+    }
+
+    /// Notes the properties that a row has only in `_raw`. A dropped one gets there if it does not fit its earlier type.
+    pub(crate) fn note_undeclared(&mut self, plan: &Plan, undeclared: &[(i32, u32)]) {
+        self.mapping.note_undeclared(undeclared);
+        for property @ (_, name) in undeclared {
+            let paths = self.paths.get_or_insert_with(|| Paths::of(&self.mapping));
+            let is_retired =
+                matches!(&plan.encoding, Encoding::Registered { retired: Some(it), .. } if it.names.contains(name));
+            let path = paths.of_property(*property).filter(|path| is_retired || paths.has_column(*path));
+            self.mapping.raw_paths.extend(path.filter(|_| self.mapping.raw_paths.len() < COLUMNS_MAX));
+        }
     }
 
     fn clear(&mut self) {
@@ -400,6 +422,10 @@ impl Plan {
             Encoding::Text => value.contains(&0),
             Encoding::Connect | Encoding::Change => false,
         }
+    }
+
+    pub(crate) fn has_retired(&self) -> bool {
+        matches!(self.encoding, Encoding::Registered { has_retired: true, .. })
     }
 
     fn lacks_field(&self, name: &str) -> bool {

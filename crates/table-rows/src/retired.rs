@@ -88,11 +88,6 @@ fn add(kind: &mut Type, earlier: &Type, columns: &[Column], mapping: &Mapping, u
                     None => _ = unused.insert(name_hash(&field.name)),
                 }
             }
-            // Of two names that differ in case, the earlier gets the plain column, as in a table that has seen the change.
-            let present = BTreeSet::from_iter(own.fields.iter().map(|field| field.name.to_lowercase()));
-            fields.sort_by_cached_key(|it| {
-                own.position(&it.name).is_some() || !present.contains(&it.name.to_lowercase())
-            });
             if own.meaning.is_none() {
                 *kind = Type::of_fields(&own.name, fields, None);
             }

@@ -81,7 +81,7 @@ impl RowWriter {
             return Ok(Pushed::FileFull);
         }
         self.unchanged.clear();
-        let mut lookup = Lookup { schemas, may_change_columns: self.rows == 0, schema_id: None };
+        let mut lookup = Lookup { schemas, may_change_columns: self.rows == 0, skips_retired: false, schema_id: None };
         let (keeps_raw, error) = match self.write_value(record, &mut lookup) {
             Err(Obstacle::NeedsNewFile) => return Ok(Pushed::FileFull),
             Err(Obstacle::Unavailable) => return Ok(Pushed::Unavailable),
@@ -162,8 +162,15 @@ impl RowWriter {
         let (plan, payload) = found?;
         let mut shredder = Shredder::new(&mut self.group, self.options.is_upsert);
         let text = payload.bytes.trim_ascii();
-        plan.shred(payload, &mut shredder)?;
-        if self.plans.add_retired(&plan, payload, &shredder.undeclared) {
+        let needs_other_plan = match plan.shred(payload, &mut shredder) {
+            Ok(()) => self.plans.add_retired(&plan, payload, &shredder.undeclared),
+            Err(_) if plan.has_retired() => {
+                lookup.skips_retired = true;
+                true
+            }
+            Err(error) => return Err(error.into()),
+        };
+        if needs_other_plan {
             self.group.discard_row();
             return self.write_value(record, lookup);
         }
@@ -172,7 +179,7 @@ impl RowWriter {
         }
         let keeps_raw = shredder.is_lossy() || plan.needs_raw(value, text);
         self.flaw = shredder.flaw(text.starts_with(b"{") && text.ends_with(b"}"));
-        self.plans.mapping.note_undeclared(&shredder.undeclared);
+        self.plans.note_undeclared(&plan, &shredder.undeclared);
         self.is_creation = shredder.is_creation();
         self.marks_deletion = shredder.marks_deletion();
         self.unchanged = shredder.into_unchanged()?;

@@ -1,6 +1,6 @@
 //! Keeps the tables that a rebuild has replaced, until the new one has proved itself. Their rows may be the last copy.
 //!
-//! An empty object in the new table's directory names each. Without that mark, the files of a replaced table are never deleted.
+//! An object in the new table's directory names each, and has the first mapping of that table. Without that mark, the files of a replaced table are never deleted.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_state::ids::TimestampMs;
 use chronik_state::table::{KeyScope, Probation, Table, is_written_since};
 use chronik_table_rows::{MAPPING_PROPERTY, Mapping};
-use chronik_tier::Object;
+use chronik_tier::{ErrorKind, Object};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -33,6 +33,8 @@ pub(crate) struct Replaced {
     pub(crate) next_id: Option<u64>,
     /// The mapping with which the next table begins.
     pub(crate) next_mapping: Option<Mapping>,
+    /// The table whose marks were last searched for one.
+    recalled_directory: String,
     /// The [doubtful rows](Table::doubtful_rows) that the next table inherits.
     pub(crate) doubtful_rows: u64,
     /// The table has been complete and without a problem since then.
@@ -85,7 +87,7 @@ impl Replaced {
         if let Some(id) = id {
             // The old table stays in the metadata while the store would refuse the new one.
             let next = names::directory(name, *self.next_id.get_or_insert_with(|| names::new_id() as u64));
-            catalog.warehouse().store().put_new(&mark_of(&next, id), Bytes::new()).await?;
+            self.write_mark(context, &mark_of(&next, id)).await?;
         }
         // Until this has succeeded, a user can still rename the table.
         catalog.unregister(&address).await.map_err(waits)?;
@@ -101,9 +103,32 @@ impl Replaced {
     /// Writes the missing marks into the directory of the new table.
     pub(crate) async fn mark(&mut self, context: &Context, record: &Table) -> Result<(), Trouble> {
         while let Some(&id) = self.unmarked.last() {
-            context.catalog()?.warehouse().store().put_new(&mark_of(&record.head.directory, id), Bytes::new()).await?;
+            self.write_mark(context, &mark_of(&record.head.directory, id)).await?;
             self.unmarked.pop();
         }
+        Ok(())
+    }
+
+    async fn write_mark(&self, context: &Context, key: &str) -> Result<(), Trouble> {
+        let mapping = self.next_mapping.as_ref().map(Mapping::property).unwrap_or_default();
+        match context.catalog()?.warehouse().store().put_new(key, Bytes::from(mapping)).await {
+            Err(error) if error.kind != ErrorKind::AlreadyExists => Err(error.into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Takes the first mapping from a mark, as after a change of the writer before the first commit of a rebuild.
+    pub(crate) async fn recall_mapping(&mut self, context: &Context, record: &Table) -> Result<(), Trouble> {
+        if self.next_mapping.is_some() || self.recalled_directory == record.head.directory {
+            return Ok(());
+        }
+        let store = context.catalog()?.warehouse().store();
+        let objects = store.list(&format!("{}/metadata", record.head.directory)).await?;
+        if let Some(mark) = objects.iter().find(|it| it.size_bytes > 0 && id_after(&it.key, PREFIX).is_some()) {
+            let (text, empty) = (store.read(&mark.key).await?, Mapping::default());
+            self.next_mapping = Mapping::load(&empty.fields(), empty.last_column_id(), str::from_utf8(&text).ok()).ok();
+        }
+        self.recalled_directory.clone_from(&record.head.directory);
         Ok(())
     }
 

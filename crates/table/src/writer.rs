@@ -439,6 +439,9 @@ impl Writer {
         let loaded =
             OpenTable::load(&context, Arc::clone(&self.name), Arc::clone(record), topic.id, settings.mode).await;
         let mut table = loaded.map_err(explain)?;
+        if table.progress.sequence == 0 {
+            self.replaced.recall_mapping(&context, record).await.map_err(explain)?;
+        }
         self.replaced.next_mapping.take_if(|_| table.progress.sequence > 0);
         if let Some(mapping) = &self.replaced.next_mapping {
             table.mapping = mapping.clone();

@@ -756,7 +756,53 @@ fn a_json_property_that_a_version_has_dropped_keeps_filling_its_column() {
     assert_eq!(rebuilt.writer.mapping().split_columns(), 1, "the version with the column is deleted");
     let mut new = Table::of(Format::Json, &[version(",'coupon':{'type':'string'}"), version("")]);
     assert!(matches!(new.send_bytes(r#"{"items":[{"n":1}],"coupon":5}"#), Pushed::Row { is_bad: false, .. }));
-    assert_eq!(new.columns(), "items [(n long)]");
+    assert_eq!((new.columns().as_str(), new.writer.mapping().split_columns()), ("items [(n long)]", 1));
+}
+
+fn json_object(properties: &[(&str, &str)]) -> String {
+    let kind = |kind: &str| if kind.starts_with('{') { kind.to_owned() } else { format!("{{'type':'{kind}'}}") };
+    let properties = Vec::from_iter(properties.iter().map(|(name, it)| format!("'{name}':{}", kind(it))));
+    format!("{{'type':'object','properties':{{{}}}}}", properties.join(","))
+}
+
+#[test]
+fn a_json_property_that_misses_its_column_is_reported_and_spoils_no_row() {
+    let in_union = |properties| format!("{{'oneOf':[{},{{'type':'string'}}]}}", json_object(properties));
+    let (both, one) = (in_union(&[("x", "integer"), ("y", "integer")]), in_union(&[("x", "integer")]));
+    for (later, splits) in [(r#"{"a":{"y":2}}"#, 1), (r#"{"a":{"x":1},"p":5}"#, 1), (r#"{"a":{"p":1},"y":2}"#, 0)] {
+        let mut table = Table::of(Format::Json, &[json_object(&[("a", &both), ("p", "string")])]);
+        table.send_bytes(r#"{"a":{"y":1},"p":"one"}"#);
+        table.register(Format::Json, &json_object(&[("a", &one)]));
+        table.commit();
+        assert!(matches!(table.send_bytes(later), Pushed::Row { is_bad: false, .. }), "{later}");
+        table.commit();
+        assert_eq!(table.writer.mapping().split_columns(), splits, "{later}");
+    }
+}
+
+#[test]
+fn each_rebuild_reports_a_lost_json_column_by_its_path() {
+    let version = |inner: &[(&str, &str)]| json_object(&[("name", "string"), ("customer", &json_object(inner))]);
+    let mut table = Table::of(Format::Json, &[version(&[("id", "integer"), ("name", "string")])]);
+    for splits in [0, 1, 1] {
+        table.send_bytes(r#"{"name":"a","customer":{"name":"b"}}"#);
+        assert_eq!(table.writer.mapping().split_columns(), splits);
+        let successor = table.writer.mapping().successor();
+        table = Table::of(Format::Json, &[version(&[("id", "integer")])]);
+        table.writer = RowWriter::new(successor, APPEND);
+    }
+}
+
+#[test]
+fn a_rebuild_gives_no_new_json_property_the_name_of_a_filled_column() {
+    for (old, new, expected) in [("user.id", "user_id", json!([{"user_id": 1}])), ("id", "ID", json!([{"id": 1}]))] {
+        let versions = [json_object(&[(old, "integer")]), json_object(&[(new, "integer"), (old, "integer")])];
+        let (mut table, mut rebuilt) = (Table::of(Format::Json, &versions[..1]), Table::of(Format::Json, &versions));
+        table.send_bytes(json!({old: 1}).to_string());
+        rebuilt.writer = RowWriter::new(table.writer.mapping().successor(), APPEND);
+        rebuilt.send_bytes(json!({old: 1}).to_string());
+        assert_eq!(rebuilt.values(), expected);
+    }
 }
 
 #[test]
