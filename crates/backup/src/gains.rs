@@ -42,6 +42,8 @@ pub(super) fn describe(gains: &Gains) -> String {
         Gain::Permission => format!("permissions of {}", listed("principal", &names)),
         Gain::Denial => format!("access that is denied to {}", listed("principal", &names)),
         Gain::OpenTopic => format!("the access of every user to {}", listed("topic", &names)),
+        Gain::OpenCluster => "the right of every user to change the cluster and its ACLs".to_owned(),
+        Gain::WeakerMode => "the access that a stricter [acl] table has ended".to_owned(),
     });
     Vec::from_iter(parts).join(", and ")
 }

@@ -72,6 +72,11 @@ pub struct Journal {
 }
 
 impl Journal {
+    /// See [`Monitor::note_reload`].
+    pub fn note_reload(&self) {
+        self.monitor.note_reload();
+    }
+
     /// Returns none without `backup.continuous` or `backup.restore_from`, and on a read-only follower.
     pub fn new(node: JournalHandles) -> Option<Arc<Journal>> {
         let place = read_place(&node);

@@ -291,6 +291,7 @@ impl Observer {
         let Some(node) = self.node() else { return false };
         node.authenticator.reconfigure(config);
         node.publisher.reconfigure(config).await;
+        node.reporter.journal.iter().for_each(|journal| journal.note_reload());
         // Before that, the node may not have its ACLs, and its start is about to review the protections.
         if *self.shared.phase.lock() == Phase::Serving {
             node.protections.review();

@@ -5,6 +5,7 @@ import re
 import signal
 
 from harness import commands
+from harness.acls import reload
 from harness.backups import UNFINISHED, Backups, destroy, run_as
 from harness.commands import INCOMPLETE, REFUSED
 from harness.configs import config_values
@@ -15,7 +16,7 @@ from harness.node_log import wait_for_log
 from harness.registry import breadth, case
 from harness.security import ADMIN, Security, start_secured
 from harness.starts import refuses_to_start
-from harness.store import Directory
+from harness.store import S3, Directory
 
 DENIED = 5
 
@@ -563,3 +564,87 @@ def a_recovery_follows_the_revocations_of_a_later_partial_backup_and_opens_no_to
     for line in "user list", "acl list":
         listed = run_as(cx, security, ADMIN, line).out
         assert "bob" in listed and "ann" not in listed, (listed, error)
+
+
+@case(fresh=True, only_chronik=True)
+def a_recovery_keeps_no_revoked_wildcard_for_a_topic_without_acls(cx):
+    security = start_secured(cx, acl={"enabled": True, "allow_everyone_if_no_acl_found": True})
+    for topic in "pay", "logs", "old":
+        run_as(cx, security, ADMIN, f"topic create {topic}")
+    for line in "acl add --user ann --operation Read --topic pay", "acl add --user eve --operation Read --topic *", "backup create":
+        run_as(cx, security, ADMIN, line)
+    for line in "acl remove --user eve --yes", "backup create pay logs":
+        run_as(cx, security, ADMIN, line)
+    destroy(cx, security.nodes)
+    cx.broker.start()
+    run_as(cx, security, ADMIN, "backup restore", code=None)
+    of_eve = [line for line in run_as(cx, security, ADMIN, "acl list").out.splitlines() if "eve" in line]
+    assert len(of_eve) == 1 and " old " in of_eve[0], of_eve
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_store_that_fails_to_show_the_last_users_stops_the_restore(cx):
+    start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    backups = Backups(cx, store := S3(cx))
+    commands.run(cx, "user", "add", "eve", stdin="dummy-password\n")
+    first = backups("create")["backup"]
+    commands.run(cx, "user", "delete", "eve", "--yes")
+    last = backups("create")["backup"]
+    destroy(cx, [cx.broker])
+    cx.broker.start()
+    store.fail("away", methods=("GET",), path=f"manifests/{last}")
+    assert backups.run("restore", "--backup", first, code=None).code != 0
+    assert "eve" not in commands.run(cx, "user", "list").out
+
+
+@case(fresh=True, only_chronik=True)
+def an_automatic_restore_names_the_revocations_of_a_backup_after_the_journal(cx):
+    journal = Journal(cx, Directory(cx), restore_if_empty=True).start()
+    produce_lines(cx, cx.topic(), "record")
+    commands.run(cx, "user", "add", "eve", stdin="dummy-password\n")
+    journal.wait()
+    cx.broker.stop()
+    table = cx.broker.tables.pop("backup")
+    cx.broker.start()
+    commands.run(cx, "user", "delete", "eve", "--yes")
+    journal.backups("create")
+    destroy(cx, [cx.broker])
+    cx.broker.tables["backup"] = table
+    journal.start().wait()
+    journal.problem("RESTORE_WARNING", "brings back the login of user `eve`")
+
+
+@case(fresh=True, only_chronik=True)
+def a_recovery_keeps_the_denials_of_a_deleted_topic_and_the_cluster_closed(cx):
+    security = start_secured(cx, acl={"enabled": True})
+    for line in "topic create pay", "topic create news", "acl add --user bob --operation Read --topic *":
+        run_as(cx, security, ADMIN, line)
+    for line in "acl add --user bob --deny --operation Read --topic pay", "backup create", "topic delete pay --yes":
+        run_as(cx, security, ADMIN, line)
+    for line in "acl remove --user bob --deny --topic pay --yes", "backup create news":
+        run_as(cx, security, ADMIN, line)
+    destroy(cx, security.nodes)
+    cx.broker.tables["acl"]["allow_everyone_if_no_acl_found"] = True
+    cx.broker.start()
+    assert "lets every user do so here" in refused(cx, security, "backup restore")
+    run_as(cx, security, ADMIN, "backup restore --allow-wider-access")
+    assert any(" pay " in line and "deny" in line.lower() for line in run_as(cx, security, ADMIN, "acl list").out.splitlines())
+
+
+@case(fresh=True, only_chronik=True)
+def the_journal_has_the_super_users_of_a_reload(cx):
+    journal = Journal(cx, Directory(cx), restore_if_empty=True)
+    security = Security(cx).attach(*journal.nodes, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    journal.start()
+    security.add_user("ops")
+    topic = cx.topic()
+    produce_lines(cx, topic, "first")
+    journal.wait()
+    reload(cx.broker, enabled=True, super_users=["User:ANONYMOUS", "User:ops"])
+    wait_for_log(cx.broker, "acl.super_users")
+    produce_lines(cx, topic, "second")
+    journal.wait()
+    destroy(cx, [cx.broker])
+    journal.start()
+    equal(topic_values(cx, topic), ["first", "second"])

@@ -32,6 +32,8 @@ pub struct Monitor {
     pub(super) buffered_bytes: AtomicUsize,
     /// The process is stopping, which its entries tell the next writer.
     pub(super) is_ending: AtomicBool,
+    /// A reload of the node's file may have changed what the writer has read.
+    pub(super) is_reloaded: AtomicBool,
     pub(super) drains: watch::Sender<Drains>,
     /// Reads the unsaved deletions of the cluster. Only a node has it.
     pub(super) deletions: Option<Box<dyn Fn() -> Deletions + Send + Sync>>,
@@ -125,6 +127,11 @@ impl State {
 impl Monitor {
     pub fn state(&self) -> State {
         self.state.borrow().clone()
+    }
+
+    /// Lets the next point read the settings and the access again.
+    pub fn note_reload(&self) {
+        self.is_reloaded.store(true, Ordering::Release);
     }
 
     pub fn notebook(&self) -> Option<&Notebook> {

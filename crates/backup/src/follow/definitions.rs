@@ -1,6 +1,7 @@
 //! Reads topics, configs, users, ACLs and quotas when the metadata has changed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use chronik_operations::quotas::read_quotas;
@@ -60,6 +61,9 @@ impl Definitions {
     ) -> Result<(), Error> {
         let topics: Vec<_> = point.metadata.topics.values().filter(|topic| is_saved(topic)).collect();
         let ids: Vec<_> = topics.iter().map(|topic| id_of(topic)).collect();
+        if context.monitor.is_reloaded.swap(false, Ordering::AcqRel) {
+            self.read = None;
+        }
         let age_max = if point.metadata_indexes.is_empty() { POLL_EVERY } else { REFRESH_EVERY };
         if self
             .read

@@ -22,6 +22,11 @@ pub(super) struct Changes {
 }
 
 impl Changes {
+    /// For a restore that takes the last users and ACLs.
+    pub(super) fn except_of_access() -> Changes {
+        Changes { parts: vec![Part::Users, Part::Acls], ..Changes::default() }
+    }
+
     /// Compares all that no newer backup had.
     pub(super) fn compare(&mut self, earlier: &Manifest, later: &Contents, options: &RestoreOptions) {
         let id = &earlier.summary.id;

@@ -3,15 +3,15 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use chronik_operations::acls::known_acl;
-use chronik_state::access::acl::Resource;
-use chronik_state::backup::exposure::{AclMode, Protection};
+use chronik_state::access::acl::{PatternType, Permission, Resource};
+use chronik_state::backup::exposure::AclMode;
 use chronik_state::backup::gains::Gains;
+use chronik_tier::ErrorKind;
 use chronik_tier::backup::journal::Entry;
-use chronik_tier::backup::{Contents, Repository, Summary};
-use chronik_units::text::harmless;
+use chronik_tier::backup::{Acl, BackupError, Contents, Repository, Summary};
+use chronik_units::text::{harmless, listed};
 
-use super::skipped::has_skipped;
+use super::skipped::{has_skipped, lacks_skipped};
 use crate::catalogue::{Catalogue, id_at};
 use crate::chain::Chain;
 use crate::error::Error;
@@ -26,22 +26,36 @@ pub(super) struct LastState {
     /// The words for the backup or the journal.
     pub(super) source: String,
     pub(super) contents: Contents,
-    /// It is of the point's cluster. Another one that has restored its topics may be a staging cluster.
-    pub(super) is_own: bool,
+    pub(super) standing: Standing,
+    has_users: bool,
 }
 
-/// The places of later states.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Standing {
+    /// It is of the point's cluster.
+    Own,
+    /// A backup that may be later than the journal's end only by another clock, or one of a cluster that has run beside the point's.
+    Doubtful,
+    /// It is of a cluster that has restored the point's topics, which may be a staging cluster.
+    Successor,
+}
+
+/// The kind of the restored point.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Scope {
-    /// For the last point of a journal, which the restore has preferred to all backups. Their times are those of other clocks.
-    Journal,
-    Store,
+pub(super) enum Point {
+    /// The last one of a journal, which the restore has preferred to all backups.
+    LastOfJournal,
+    /// An earlier one, with the number of its entry.
+    OfJournal(u64),
+    Backup,
 }
 
 struct Candidate {
     point_ms: i64,
     cluster_id: String,
     source: Source,
+    standing: Standing,
+    has_users: bool,
     /// It is of the point's cluster, or continues its journal.
     is_related: bool,
 }
@@ -52,27 +66,28 @@ enum Source {
 }
 
 /// Returns the parts with access that the backup has, and the restore brings back.
-pub(super) fn parts(options: &RestoreOptions, summary: &Summary, live: &Protection) -> Vec<Part> {
-    let takes = |part: &Part| *part == Part::Users || live.mode != AclMode::Disabled;
-    let restores = |part: &Part| options.restores(*part) && !has_skipped(summary, *part);
-    Vec::from_iter([Part::Users, Part::Acls].into_iter().filter(takes).filter(restores))
+pub(super) fn parts(options: &RestoreOptions, summary: &Summary, contents: &Contents) -> Vec<Part> {
+    let restores = |part: &Part| options.restores(*part) && !lacks_skipped(summary, contents, *part);
+    Vec::from_iter([Part::Users, Part::Acls].into_iter().filter(restores))
 }
 
 pub(super) async fn find(
     point: (&Summary, &Contents),
-    (parts, scope): (Vec<Part>, Scope),
+    (parts, kind): (Vec<Part>, Point),
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Vec<LastState>, Error> {
     if parts.is_empty() {
         return Ok(Vec::new());
     }
-    let catalogue = if scope == Scope::Store { Catalogue::load(repository).await? } else { Catalogue::default() };
-    let mut states = Vec::new();
+    let catalogue = Catalogue::load(repository).await?;
     let unreadable = catalogue.unreadable.iter().find(|(id, _)| *id > id_at(point.0.point_ms));
-    let mut doubt = unreadable.map(|(_, error)| error.to_string());
+    let mut doubt = unreadable.filter(|_| kind != Point::LastOfJournal).map(|(_, error)| error.to_string());
+    let entries = unless_lost(last_entries(&Chain::new(repository)).await, &mut doubt)?.unwrap_or_default();
+    let mut states = Vec::new();
     for part in parts {
-        states.extend(of_part(point, (part, scope), (repository, &catalogue), &mut doubt).await);
+        let candidates = candidates(point.0, (part, kind), &catalogue, &entries);
+        states.extend(last_of_clusters(point.1, part, candidates, repository, &mut doubt).await?);
     }
     if let Some(doubt) = doubt.filter(|_| !(point.1.users.is_empty() && point.1.acls.is_empty())) {
         observer.remark(&harmless(&format!(
@@ -83,22 +98,40 @@ pub(super) async fn find(
 }
 
 impl LastState {
+    /// Returns the access that only the `point` gives.
+    pub(super) fn revoked(&self, point: &Contents) -> Gains {
+        let mut gains = Gains::default();
+        match self.part {
+            Part::Users => gains.add_users(&keys(&point.users), &keys(&self.contents.users)),
+            _ => gains.add_acls(&saved_in(point).acls, &saved_in(&self.contents).acls),
+        }
+        gains
+    }
+
     /// Replaces the part in `point`. Unlike records, access need not agree with the transactions of an exact point.
     pub(super) fn replace(&self, point: &mut Contents, observer: &dyn Observer) {
-        let (mut gains, later) = (Gains::default(), &self.contents);
+        let (gains, later) = (self.revoked(point), &self.contents);
         if self.part == Part::Users {
-            gains.add_users(&keys(&point.users), &keys(&later.users));
             point.users.clone_from(&later.users);
         } else {
-            let (own, last) = (saved_in(point).acls, saved_in(later).acls);
-            gains.add_acls(&own, &last);
-            // A topic that was deleted with its ACLs could be open to all without them.
-            let topics = point.topics.iter().map(|topic| Resource::Topic(&topic.name));
-            let bare =
-                topics.filter(|topic| later.acl_mode != AclMode::Closed && last.of_resource(*topic).next().is_none());
-            let kept = BTreeSet::from_iter(bare.flat_map(|topic| own.of_resource(topic)));
-            point.acls.retain(|acl| known_acl(acl).is_some_and(|acl| kept.contains(&acl)));
-            point.acls.extend_from_slice(&later.acls);
+            let kept = acls_of_deleted_topics(point, later);
+            if !kept.is_empty() {
+                let topics = Vec::from_iter(BTreeSet::from_iter(kept.iter().map(|acl| acl.resource_name.as_str())));
+                observer.remark(&harmless(&format!(
+                    "note: {} lacks {} and ACLs that kept readers from there, so these stay",
+                    self.source,
+                    listed("topic", &topics)
+                )));
+            }
+            if !self.has_users && !point.users.is_empty() {
+                observer.remark(&harmless(&format!(
+                    "warning: the ACLs are those of {}, which has skipped the users, so a password that was replaced or \
+                     deleted by then gets the later rights. Repeat such changes",
+                    self.source
+                )));
+            }
+            point.acls = [later.acls.clone(), kept].concat();
+            point.acl_mode = point.acl_mode.max(later.acl_mode);
         }
         if !gains.is_empty() {
             let (source, gains) = (&self.source, describe(&gains));
@@ -109,48 +142,88 @@ impl LastState {
     }
 }
 
-/// Returns the last state of each cluster.
-///
-/// A damaged state gives way to the one before it, because an earlier point is the way out of such damage. Its error is the `doubt`.
-async fn of_part(
-    (point, contents): (&Summary, &Contents),
-    (part, scope): (Part, Scope),
-    (repository, catalogue): (&Repository, &Catalogue),
-    doubt: &mut Option<String>,
-) -> Vec<LastState> {
-    let chain = Chain::new(repository);
-    let with_part = catalogue.summaries.iter().filter(|summary| !has_skipped(summary, part));
-    let mut candidates = Vec::from_iter(with_part.map(|summary| Candidate {
-        point_ms: summary.point_ms,
-        cluster_id: summary.cluster_id.clone(),
-        source: Source::Backup(summary.id.clone()),
-        is_related: summary.cluster_id == point.cluster_id,
-    }));
-    match newest_point(&chain).await {
-        Ok(Some(Entry { head, skipped, .. })) if !skipped.contains(part.name()) => {
-            let has_written = |base: &Summary| head.owns_base(base.journal_id) && base.cluster_id == point.cluster_id;
-            // The point of a journal names the cluster of its base, which may be a predecessor.
-            let cluster_id = if scope == Scope::Journal { &point.cluster_id } else { &head.cluster_id };
-            candidates.push(Candidate {
-                point_ms: head.newest_ms,
-                cluster_id: cluster_id.clone(),
-                source: Source::Journal(head.number),
-                is_related: *cluster_id == point.cluster_id || catalogue.summaries.iter().any(has_written),
-            });
-        }
-        Ok(_) => {}
-        Err(error) => *doubt = Some(error.to_string()),
+/// A topic that was deleted with its ACLs gets its denials back, and all of them if it could be open otherwise. They return for its name alone.
+fn acls_of_deleted_topics(point: &Contents, later: &Contents) -> Vec<Acl> {
+    let (own, last) = (saved_in(point).acls, &saved_in(later).acls);
+    let present = BTreeSet::from_iter(later.topics.iter().map(|topic| &topic.id));
+    let deleted = point.topics.iter().filter(|topic| !present.contains(&topic.id)).map(|topic| &topic.name);
+    let narrowed = deleted.flat_map(|name| {
+        let is_open = later.acl_mode != AclMode::Closed && last.of_resource(Resource::Topic(name)).next().is_none();
+        let gone = own.of_resource(Resource::Topic(name)).filter(|acl| !last.contains(acl));
+        gone.filter(move |acl| is_open || acl.permission == Permission::Deny).map(|acl| Acl {
+            resource_type: acl.resource_type.code(),
+            resource_name: name.clone(),
+            pattern_type: PatternType::Literal.code(),
+            principal: acl.principal.clone(),
+            host: acl.host.clone(),
+            operation: acl.operation.code(),
+            permission_type: acl.permission.code(),
+        })
+    });
+    narrowed.collect()
+}
+
+/// Returns the states after the point, the newest first.
+fn candidates(
+    point: &Summary,
+    (part, kind): (Part, Point),
+    catalogue: &Catalogue,
+    entries: &[Entry],
+) -> Vec<Candidate> {
+    let is_last = kind == Point::LastOfJournal;
+    let mut candidates = Vec::new();
+    for summary @ Summary { id, cluster_id, .. } in &catalogue.summaries {
+        let is_related = *cluster_id == point.cluster_id;
+        let standing = match (is_related, is_last) {
+            _ if has_skipped(summary, part) => continue,
+            (_, true) => Standing::Doubtful,
+            (true, false) => Standing::Own,
+            (false, false) => Standing::Successor,
+        };
+        let (cluster_id, source) = (cluster_id.clone(), Source::Backup(id.clone()));
+        let has_users = !has_skipped(summary, Part::Users);
+        candidates.push(Candidate { point_ms: summary.point_ms, cluster_id, source, standing, has_users, is_related });
     }
-    // A cluster that has run beside the point's is no successor, although it may have a copy of its topics.
+    let end_ms = entries.iter().map(|entry| entry.head.last_change_ms()).max();
+    candidates.retain(|it| it.standing != Standing::Doubtful || Some(it.point_ms) > end_ms);
+    for Entry { head, skipped, .. } in entries.iter().filter(|entry| !entry.skipped.contains(part.name())) {
+        let has_written = |base: &Summary| head.owns_base(base.journal_id) && base.cluster_id == point.cluster_id;
+        let is_own = is_last || head.cluster_id == point.cluster_id;
+        // A clock may have gone back.
+        let is_later = is_last || matches!(kind, Point::OfJournal(number) if number < head.number);
+        candidates.push(Candidate {
+            point_ms: if is_later { head.last_change_ms().max(point.point_ms + 1) } else { head.last_change_ms() },
+            cluster_id: head.cluster_id.clone(),
+            source: Source::Journal(head.number),
+            standing: if is_own { Standing::Own } else { Standing::Successor },
+            has_users: !skipped.contains(Part::Users.name()),
+            is_related: is_own || catalogue.summaries.iter().any(has_written),
+        });
+    }
+    // A cluster that has run beside the point's may only have a copy of its topics.
     let own = candidates.iter().filter(|it| it.cluster_id == point.cluster_id);
     let own_until_ms = own.map(|it| it.point_ms).fold(point.point_ms, i64::max);
     let earlier = catalogue.summaries.iter().filter(|summary| summary.point_ms <= own_until_ms);
     let strangers = BTreeSet::from_iter(earlier.map(|summary| &summary.cluster_id));
-    candidates.retain(|it| it.point_ms > point.point_ms && (it.is_related || !strangers.contains(&it.cluster_id)));
+    candidates.retain(|it| it.point_ms > point.point_ms);
+    let beside = candidates.iter_mut().filter(|it| !it.is_related && strangers.contains(&it.cluster_id));
+    beside.for_each(|it| it.standing = Standing::Doubtful);
     candidates.sort_by_key(|it| Reverse(it.point_ms));
-    let (mut clusters, mut newest) = (BTreeSet::new(), Vec::new());
-    for Candidate { cluster_id, source, is_related, .. } in candidates {
-        if clusters.contains(&cluster_id) {
+    candidates
+}
+
+/// Reads the newest readable candidate of each cluster, and keeps those that descend from the point.
+async fn last_of_clusters(
+    point: &Contents,
+    part: Part,
+    candidates: Vec<Candidate>,
+    repository: &Repository,
+    doubt: &mut Option<String>,
+) -> Result<Vec<LastState>, Error> {
+    let (chain, mut found, mut newest) = (Chain::new(repository), BTreeSet::new(), Vec::new());
+    for Candidate { cluster_id, source, standing, has_users, is_related, .. } in candidates {
+        let key = (cluster_id, standing);
+        if found.contains(&key) {
             continue;
         }
         let (source, read) = match source {
@@ -159,16 +232,13 @@ async fn of_part(
             }
             Source::Journal(number) => ("the journal".to_owned(), chain.contents_at(number).await),
         };
-        match read {
-            Ok(contents) => {
-                newest.push((LastState { part, source, contents, is_own: cluster_id == point.cluster_id }, is_related));
-                clusters.insert(cluster_id);
-            }
-            Err(error) => *doubt = Some(error.to_string()),
+        if let Some(contents) = unless_lost(read, doubt)? {
+            newest.push((LastState { part, source, contents, standing, has_users }, is_related));
+            found.insert(key);
         }
     }
     // The topics of a successor name only those of the cluster before it.
-    let (mut known, mut states) = (origins(contents), Vec::new());
+    let (mut known, mut states) = (origins(point), Vec::new());
     for (state, is_related) in newest.into_iter().rev() {
         let mut own = origins(&state.contents);
         if is_related || !known.is_disjoint(&own) {
@@ -176,13 +246,38 @@ async fn of_part(
             states.push(state);
         }
     }
-    states
+    Ok(states)
 }
 
-/// The last entry may be the seal of a cluster that has only begun to restore.
-async fn newest_point(chain: &Chain<'_>) -> Result<Option<Entry>, Error> {
-    let Some(number) = chain.last_readable().await?.1.entry.head.newest_number else { return Ok(None) };
-    Ok(Some(chain.read(number).await?.entry))
+/// A damaged state gives way to the one before it, because an earlier point is the way out of such damage. Its error is the `doubt`.
+fn unless_lost<T>(read: Result<T, Error>, doubt: &mut Option<String>) -> Result<Option<T>, Error> {
+    match read {
+        Ok(read) => Ok(Some(read)),
+        Err(Error::Repository(BackupError::Store(error)))
+            if error.kind == ErrorKind::Unavailable && !error.is_archived() =>
+        {
+            Err(error.into())
+        }
+        Err(error) => {
+            *doubt = Some(error.to_string());
+            Ok(None)
+        }
+    }
+}
+
+/// Returns the last entry, if it is later than the newest point and of the same cluster, and that point.
+///
+/// A later entry has no base yet. One of another cluster is a seal, or may be from before that cluster's restore.
+async fn last_entries(chain: &Chain<'_>) -> Result<Vec<Entry>, Error> {
+    let mut last = chain.last_readable().await?.1.entry;
+    let Some(number) = last.head.newest_number else { return Ok(Vec::new()) };
+    let newest = chain.read(number).await?.entry;
+    while last.head.is_seal() {
+        let Some(stored) = chain.try_read(last.head.number - 1).await? else { break };
+        last = stored.entry;
+    }
+    let is_later = last.head.number > number && !last.head.is_seal() && last.head.cluster_id == newest.head.cluster_id;
+    Ok(Vec::from_iter(is_later.then_some(last).into_iter().chain([newest])))
 }
 
 fn origins(contents: &Contents) -> BTreeSet<String> {

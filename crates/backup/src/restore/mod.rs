@@ -47,7 +47,7 @@ use chronik_tier::backup::{Contents, Manifest, Repository, Settings, Topic};
 use chronik_units::text::harmless;
 use chronik_units::time::rfc3339;
 
-use self::last_state::Scope;
+use self::last_state::{LastState, Point, Standing};
 use super::budget::Budget;
 use super::lease::until_interrupted;
 use super::options::{Part, RestoreOptions};
@@ -83,13 +83,23 @@ pub async fn run(
         maker,
     } = Box::pin(plan::make(options, cluster, live.checks_acls(), repository, observer)).await?;
     // The own cluster knows better than its backups, and `exposure` compares with it.
-    let mut access = last_state::parts(options, &summary, &live.protection);
+    let mut access = last_state::parts(options, &summary, &contents);
     access.retain(|_| maker != maker::Maker::ThisCluster);
     let wants_last = options.is_whole() && options.backup.is_none() && options.until_ms.is_none();
-    let scope = if wants_last && tail.adoption_number.is_some() { Scope::Journal } else { Scope::Store };
+    let point = match tail.adoption_number {
+        Some(_) if wants_last => Point::LastOfJournal,
+        Some(_) => Point::OfJournal(tail.number),
+        None => Point::Backup,
+    };
     let mut last_states =
-        Box::pin(last_state::find((&summary, &contents), (access, scope), repository, observer)).await?;
-    for last in last_states.extract_if(.., |last| wants_last && last.is_own) {
+        Box::pin(last_state::find((&summary, &contents), (access, point), repository, observer)).await?;
+    let is_continued = Box::pin(topics::have_begun(cluster, &contents.topics)).await?;
+    // The first run may have wanted the last point, which is an earlier one by now.
+    let may_have_followed = is_continued && options.is_whole() && !options.allow_wider_access;
+    let is_followed = |last: &mut LastState| {
+        last.standing == Standing::Own && (wants_last || (may_have_followed && !last.revoked(&contents).is_empty()))
+    };
+    for last in Vec::from_iter(last_states.extract_if(.., is_followed)) {
         last.replace(&mut contents, observer);
         if last.part == Part::Acls {
             saved = saved_in(&contents);
@@ -135,6 +145,7 @@ pub async fn run(
         summary: &summary,
         contents: &contents,
         maker,
+        is_continued,
         live: &live.protection,
         observer,
     };

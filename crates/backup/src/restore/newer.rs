@@ -132,7 +132,8 @@ pub(super) async fn left_out(
     let Catalogue { summaries, unreadable } = Catalogue::load(repository).await?;
     let mut search = Search::after(&point.summary.cluster_id, point.summary.point_ms);
     let (mut named_topics, mut named_groups, mut lacks) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
-    let mut changes = Changes::default();
+    let takes_last_access = options.is_whole() && tail.adoption_number.is_none();
+    let mut changes = if takes_last_access { Changes::except_of_access() } else { Changes::default() };
     let lacks_unreadable =
         |id: &str| format!("any further records of the later backup {id}, whose manifest cannot be read");
     let later = unreadable.iter().filter(|(id, _)| *id > id_at(point.summary.point_ms));

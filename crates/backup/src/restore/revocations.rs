@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use chronik_client::{Cluster, Topics};
 use chronik_operations::acls::known_acl;
-use chronik_state::backup::exposure::Protection;
+use chronik_state::backup::exposure::{AclMode, Protection};
 use chronik_state::backup::gains::{Gains, becomes_super_user};
 use chronik_tier::backup::{Contents, Summary};
 use chronik_units::text::{harmless, listed};
 
-use super::last_state::{LastState, parts};
+use super::last_state::{LastState, Standing, parts};
 use super::maker::Maker;
 use crate::access;
 use crate::error::Error;
@@ -29,6 +29,8 @@ pub(super) struct Restore<'a> {
     pub(super) summary: &'a Summary,
     pub(super) contents: &'a Contents,
     pub(super) maker: Maker,
+    /// An earlier run has created some of its topics.
+    pub(super) is_continued: bool,
     pub(super) live: &'a Protection,
     pub(super) observer: &'a dyn Observer,
 }
@@ -42,6 +44,9 @@ impl Restore<'_> {
             self.check_last_state(last).await?;
         }
         if self.options.is_whole() {
+            if self.maker != Maker::ThisCluster && self.options.restores(Part::Acls) {
+                self.check_cluster_resource()?;
+            }
             Box::pin(self.check_remains()).await?;
         }
         Ok(())
@@ -53,6 +58,22 @@ impl Restore<'_> {
         }
         self.warn(what);
         Ok(())
+    }
+
+    /// Returns the protection of this cluster once it has the `saved` ACLs.
+    fn with_live(&self, saved: &Contents) -> Protection {
+        Protection { acls: self.live.acls.clone().with(saved.acls.iter().filter_map(known_acl)), mode: self.live.mode }
+    }
+
+    /// The ACLs of the topics protect nothing if every user may change them.
+    fn check_cluster_resource(&self) -> Result<(), Error> {
+        if self.contents.acl_mode != AclMode::Closed || !self.with_live(self.contents).opens_cluster() {
+            return Ok(());
+        }
+        self.need_consent(
+            "only super users could change the saved cluster and its ACLs, and `acl.allow_everyone_if_no_acl_found` lets every user do so here",
+            &format!("switch that setting off, or add an ACL for the cluster, and repeat the command\nor add {CONSENT}"),
+        )
     }
 
     fn warn(&self, what: &str) {
@@ -96,7 +117,7 @@ impl Restore<'_> {
 
     /// Compares the point with the last saved state of its cluster.
     async fn check_last_state(&self, last: &LastState) -> Result<(), Error> {
-        let LastState { part, ref source, contents: ref later, is_own } = *last;
+        let LastState { part, ref source, contents: ref later, standing, .. } = *last;
         let (mut gains, saved) = (Gains::default(), self.contents);
         if part == Part::Users && !saved.users.is_empty() {
             let added = BTreeSet::from_iter(access::missing_users(self.cluster, &saved.users).await?);
@@ -107,22 +128,28 @@ impl Restore<'_> {
             self.warn_of_file_passwords(last).await;
         }
         if part == Part::Acls {
-            let with_live = |saved: &Contents| {
-                let acls = self.live.acls.clone().with(saved.acls.iter().filter_map(known_acl));
-                Protection { acls, mode: self.live.mode }
-            };
-            let (restored, later) = (with_live(saved), with_live(later));
-            gains.add_acls(&restored.acls, &later.acls);
-            gains.add_open_topics(&restored, &later.acls, saved.topics.iter().map(|topic| topic.name.as_str()));
+            let (restored, later) =
+                (self.with_live(saved), Protection { mode: later.acl_mode, ..self.with_live(later) });
+            gains.add_open_cluster(&restored, saved.acl_mode, &later);
+            if self.live.mode != AclMode::Disabled {
+                gains.add_acls(&restored.acls, &later.acls);
+                gains.add_open_topics(&restored, &later.acls, saved.topics.iter().map(|topic| topic.name.as_str()));
+            }
         }
         if gains.is_empty() {
             return Ok(());
         }
         let what = format!("{source} shows later revocations, and the restore brings back {}", describe(&gains));
         let fix = format!("add {CONSENT}, and repeat the revocations before clients connect");
-        match is_own {
-            true => self.need_consent(&what, &fix),
-            false => self.need_consent(
+        match standing {
+            Standing::Own => self.need_consent(&what, &fix),
+            Standing::Doubtful => {
+                self.warn(&format!(
+                    "{what}. Repeat them, unless that backup is of a staging cluster or has a wrong time"
+                ));
+                Ok(())
+            }
+            Standing::Successor => self.need_consent(
                 &format!("{what}. That is of another cluster, which has continued this one or restored its topics"),
                 &format!("{fix}\nor only add it, if that cluster is a staging cluster or a drill"),
             ),
@@ -141,14 +168,17 @@ impl Restore<'_> {
         }
     }
 
-    /// Compares a cluster without topics with the saved state. An abandoned restore may have left users and ACLs in it.
+    /// Compares a cluster that is empty or has restored before with the saved state. An abandoned restore may have left users and ACLs in it.
     async fn check_remains(&self) -> Result<(), Error> {
         let metadata = self.cluster.metadata(Topics::All).await?;
-        let saved = BTreeSet::from_iter(self.contents.topics.iter().filter(|it| is_registry(it)).map(|it| &it.name));
-        if metadata.topics.values().any(|topic| !topic.is_internal && !saved.contains(&topic.name)) {
+        let saved = self.contents.topics.iter().filter(|it| self.is_continued || is_registry(it));
+        let saved = BTreeSet::from_iter(saved.map(|it| &it.name));
+        let is_in_use = metadata.topics.values().any(|topic| !topic.is_internal && !saved.contains(&topic.name));
+        if is_in_use && (self.maker == Maker::ThisCluster || !self.maker.has_shared_topics()) {
             return Ok(());
         }
-        let (cluster, parts) = (self.cluster, parts(self.options, self.summary, self.live));
+        let (cluster, mut parts) = (self.cluster, parts(self.options, self.summary, self.contents));
+        parts.retain(|part| *part == Part::Users || self.live.mode != AclMode::Disabled);
         let gains = match patiently(cluster, async || gains::of_cluster(cluster, self.contents, &parts).await).await {
             Ok(gains) if gains.is_empty() => return Ok(()),
             Ok(gains) => gains,
@@ -163,6 +193,8 @@ impl Restore<'_> {
         };
         let what = format!("this cluster keeps {}, which the backup lacks", describe(&gains));
         let has_restored = match self.maker {
+            // The first run has asked, and a cluster in use has users of its own.
+            _ if self.is_continued || is_in_use => false,
             Maker::ThisCluster => false,
             _ if self.options.automatic_number.is_some() => {
                 server_state::ask(cluster, 0, &[]).await?.is_some_and(|state| !state.predecessors.is_empty())

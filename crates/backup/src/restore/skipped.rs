@@ -31,8 +31,7 @@ pub(super) async fn check(
     for part in Part::ALL {
         let (name, is_wanted) = (part.name(), options.restores(part));
         let is_compared = part == Part::Acls && !options.transfer.skip.contains(&part);
-        let (is_needed, is_absent) =
-            (is_wanted || is_compared, has_skipped(summary, part) && !has_part(contents, part));
+        let (is_needed, is_absent) = (is_wanted || is_compared, lacks_skipped(summary, contents, part));
         if !is_needed || !is_absent {
             continue;
         }
@@ -104,6 +103,11 @@ fn keep_topics_of(chosen: &Contents, other: &mut Contents) {
 
 pub(super) fn has_skipped(summary: &Summary, part: Part) -> bool {
     summary.skipped.iter().any(|skipped| skipped == part.name())
+}
+
+/// The point of a journal may have a part that its base has skipped.
+pub(super) fn lacks_skipped(summary: &Summary, contents: &Contents, part: Part) -> bool {
+    has_skipped(summary, part) && !has_part(contents, part)
 }
 
 fn has_part(contents: &Contents, part: Part) -> bool {

@@ -14,6 +14,8 @@ use crate::point::{LogKey, parse_id};
 /// Empty in the restore of a backup.
 #[derive(Default)]
 pub(super) struct Tail {
+    /// The point's entry.
+    pub(super) number: u64,
     /// The first entry that needs the base.
     pub(super) adoption_number: Option<u64>,
     /// Of the point's entry. Only a reader of the store knows it.
@@ -63,6 +65,7 @@ pub(super) async fn load(chain: &Chain<'_>, repository: &Repository, number: u64
     let point = chain.read(number).await?;
     let head = &point.entry.head;
     let (Base { summary, mut chunks }, mut tail, mut snapshot) = join(chain, repository, &point).await?;
+    tail.number = number;
     tail.checksum.clone_from(&point.checksum);
     tail.overtaken.clone_from(&point.entry.overtaken);
     tail.drained.clone_from(&point.entry.drained);

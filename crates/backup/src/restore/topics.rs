@@ -39,6 +39,12 @@ pub(super) async fn missing<'a>(
     .await
 }
 
+/// Returns whether an earlier run has created one of the topics. [`missing`] fails for any other topic of such a name.
+pub(super) async fn have_begun(cluster: &Cluster, topics: &[Topic]) -> Result<bool, Error> {
+    let known = patiently(cluster, async || Ok(cluster.metadata(Topics::All).await?.topics)).await?;
+    Ok(topics.iter().any(|topic| !is_registry(topic) && known.contains_key(&topic.name)))
+}
+
 fn check_replicas(found: &chronik_client::Topic, options: &RestoreOptions) -> Result<(), Error> {
     let present = found.partitions.iter().map(|partition| partition.replicas.len() as i16).min();
     match options.replication_factor.zip(present).filter(|(wanted, present)| wanted != present) {

@@ -125,6 +125,18 @@ impl AclMode {
     }
 }
 
+impl Protection {
+    /// Returns whether an ACL names the cluster itself.
+    pub fn has_cluster_acl(&self) -> bool {
+        self.acls.of_resource(Resource::Cluster).next().is_some()
+    }
+
+    /// Returns whether it enforces ACLs that every user may change.
+    pub fn opens_cluster(&self) -> bool {
+        self.mode == AclMode::Open && !self.has_cluster_acl()
+    }
+}
+
 impl<'a> Comparison<'a> {
     /// Returns the topics that get more readers, or may get them.
     pub fn exposures(&self, topics: &[RestoredTopic<'a>]) -> BTreeMap<Exposure, Exposed<'a>> {

@@ -25,6 +25,10 @@ pub enum Gain {
     Denial,
     /// Only the other state has an ACL for the topic, and a topic without one may be open.
     OpenTopic,
+    /// The same for the cluster itself, whose ACLs decide who changes ACLs.
+    OpenCluster,
+    /// Only the other state enforces its ACLs, or closes the resources without any.
+    WeakerMode,
 }
 
 /// The users, principals or topics with each kind of gain.
@@ -60,6 +64,17 @@ impl Gains {
             if has_acl(other, topic) && !has_acl(&own.acls, topic) {
                 self.add(Gain::OpenTopic, topic);
             }
+        }
+    }
+
+    /// Adds what `own` opens as a whole. `saved` is the mode of the point, which a restore compares by itself.
+    pub fn add_open_cluster(&mut self, own: &Protection, saved: AclMode, other: &Protection) {
+        let is_surely_stricter = other.mode > own.mode && (other.mode, own.mode) != (AclMode::Enforced, AclMode::Open);
+        if !own.mode.is_unknown() && other.mode >= AclMode::Open && other.mode > saved && is_surely_stricter {
+            self.0.entry(Gain::WeakerMode).or_default();
+        }
+        if own.opens_cluster() && other.has_cluster_acl() {
+            self.0.entry(Gain::OpenCluster).or_default();
         }
     }
 
@@ -126,6 +141,19 @@ mod tests {
             Vec::from_iter(gains.iter()),
             [(Gain::Permission, vec!["User:revoked"]), (Gain::Denial, vec!["User:banned"])]
         );
+    }
+
+    #[test]
+    fn a_later_mode_counts_if_both_the_point_and_the_cluster_are_weaker() {
+        use AclMode::{Closed, Enforced, LogOnly, Open, Unknown};
+        let is_gain = |(own, saved, later)| {
+            let (mut gains, with) = (Gains::default(), |mode| Protection { acls: Acls::default(), mode });
+            gains.add_open_cluster(&with(own), saved, &with(later));
+            !gains.is_empty()
+        };
+        assert_eq!([(LogOnly, LogOnly, Open), (Open, Open, Closed)].map(is_gain), [true; 2]);
+        let same = [(Closed, LogOnly, Closed), (Open, Closed, Closed), (Open, Open, Enforced), (Unknown, Open, Closed)];
+        assert_eq!(same.map(is_gain), [false; 4]);
     }
 
     #[test]
