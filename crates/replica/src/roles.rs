@@ -29,6 +29,7 @@ use crate::replication::Replication;
 use crate::tier_cache::{TierCache, Tiered};
 
 mod behind;
+mod old_copies;
 mod stores;
 #[cfg(test)]
 mod tests;
@@ -229,7 +230,8 @@ impl ReplicaManager {
                     // Its earlier log may still be in use, or wait for its deletion.
                     return Ok(());
                 }
-                self.delete_spares(id, partition, store);
+                self.partitions.old_copies.remove((store, id));
+                self.delete_spares(image, id, partition, store);
                 if let Some(held) = self.open(id, store, settings, waited)? {
                     self.assign(image, &held, partition, settings, waited);
                 }
@@ -397,7 +399,7 @@ impl ReplicaManager {
         if self.behind.note_removal(id) {
             return;
         }
-        for store in self.stores.online() {
+        for store in self.stores.online().filter(|store| !self.partitions.old_copies.contains((store.index, id))) {
             let Some(log) = store.storage.log(id) else { continue };
             let lsn = log.last_lsn();
             if self.behind.is_allowed() && !waited.for_sync && log.needs_segments_before(lsn) {

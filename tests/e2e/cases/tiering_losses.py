@@ -127,7 +127,7 @@ def nodes_with_stores_of_their_own_say_so(cx):
     cluster.nodes[2].tables["tier"] = {**cluster.nodes[2].tables["tier"], "url": f"file://{own}"}
     cluster.start()
     topic = uploaded(cx, store, 2, [1, 2, 3])
-    (owner,) = (key for key in store.keys() if key.endswith("/owner"))
+    (owner,) = (key for key in store.keys("tiered/") if key.endswith("/owner"))
     (own / owner).parent.mkdir(parents=True, exist_ok=True)
     (own / owner).write_bytes(store.read(owner))
     topic.alter(KEEPS_NOTHING)
@@ -471,3 +471,34 @@ def a_released_node_reads_a_segment_that_was_uploaded_again(cx):
     node.start()
     assert topic.offset(EARLIEST_LOCAL) > 150
     topic.check()
+
+
+@cluster_case
+def a_node_checks_the_log_of_a_replica_that_was_moved_away_before_it_deletes_it(cx):
+    cluster, topic = follower_left_behind(cx)
+    commands.run(cx, "cluster", "move", "-t", topic.name, "-p", 0, "--to", "1,2", "--yes")
+    topic.store.delete(*parts_with(topic, 150))
+    [path] = [path for path in cluster[3].data_dir.glob("topics/*/0/*.log") if value(150) in path.read_bytes()]
+    cluster[3].start()
+    eventually(lambda: parts_with(topic, 150), "the node uploads the lost part", timeout_s=90)
+    eventually(lambda: not path.exists(), "it deletes its old log", timeout_s=90)
+    topic.check()
+
+
+@cluster_case
+def a_follower_that_returns_during_a_known_loss_waits_for_the_store(cx):
+    cluster, topic = replicated(cx, store := S3(cx), 3, [1, 2, 3])
+    cluster[3].stop()
+    topic.write(4 * SEGMENT)
+    topic.alter(KEEPS_NOTHING)
+    topic.until_tiered()
+    store.delete(*parts_with(topic, 150))
+    equal(topic.fetch(150)[0], STORAGE_ERROR)
+    eventually(lambda: "start any that is stopped" in problem(cluster[1], "TIER_FAILING"), "the leader knows of the loss", timeout_s=60)
+    # The metadata leader answers once the heartbeats of all nodes show the topic.
+    commands.run(cx, "topic", "create", "later", "--replication-factor", 2)
+    store.fail("forbidden")
+    cluster[3].start()
+    eventually(lambda: "stays behind its leader" in cluster[3].log_tail(1000), "the follower waits", timeout_s=90)
+    store.heal()
+    eventually(lambda: parts_with(topic, 150), "it uploads the lost part", timeout_s=260)

@@ -5,7 +5,7 @@ pub mod disk;
 pub(crate) mod events;
 mod sessions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32};
@@ -16,7 +16,7 @@ use chronik_consensus::{Membership, Message, Role, Standing};
 use chronik_runtime::config::{ClusterConfig, HostPort};
 use chronik_runtime::metrics::Elections;
 use chronik_state::health::Shortage;
-use chronik_state::ids::{BrokerId, Offset};
+use chronik_state::ids::{BrokerId, LogId, Offset};
 use chronik_state::metadata::fitness::DamagedReplicas;
 use chronik_state::metadata::members::raft_id;
 use chronik_state::metadata::{Image, LastRun};
@@ -73,6 +73,8 @@ pub struct Cluster {
     pub(crate) contacts: Mutex<Contacts>,
     /// Nodes whose disks have too little free space to take records, as the metadata leader says.
     pub(crate) shortages: Mutex<BTreeMap<BrokerId, Shortage>>,
+    /// The replicas of this node that may have records which the object store has lost, once the metadata leader has named them.
+    pub last_copies: watch::Sender<Option<BTreeSet<LogId>>>,
     /// More of the metadata has been applied here.
     pub(crate) applied: watch::Sender<u64>,
     /// Counts how often no metadata leader answered for so long that this node disconnected its clients (ADR 0024).
@@ -142,6 +144,7 @@ impl Cluster {
             is_asked_to_stop: watch::Sender::new(false),
             is_released: watch::Sender::new(false),
             shortages: Mutex::default(),
+            last_copies: watch::Sender::new(None),
             applied: watch::Sender::new(0),
             isolations: AtomicU32::new(0),
             is_isolated: false.into(),

@@ -199,7 +199,10 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
             let fenced = control.cluster.known().broker(id).is_none_or(|broker| broker.fenced);
             let unsynced_at = broker.unsynced.as_ref().map(|unsynced| unsynced.at);
             let sync_offset = unsynced_at.filter(|at| is_known_to_all(control, &request, *at)).unwrap_or_default();
-            HeartbeatResponse { refusal: Refusal::None.into(), fenced, may_stop, sync_offset, relief: None, shortages }
+            let own = metadata.last_copies().into_keys().filter(|(_, node)| *node == id);
+            let (refusal, last_copies) =
+                (Refusal::None.into(), own.map(|(log, _)| StoredReplica::of_log(log)).collect());
+            HeartbeatResponse { refusal, fenced, may_stop, sync_offset, relief: None, shortages, last_copies }
         }
     }
 }
@@ -365,27 +368,30 @@ pub(super) async fn alter_partitions(control: &Control, request: AlterPartitions
         return refuse(Refusal::StaleBrokerEpoch);
     };
     // A broker whose disk hangs has given its leaderships away; in an in-sync set it could get them back.
-    let mut hangs = {
+    let mut refused = {
         let (sessions, now) = (control.cluster.sessions.lock(), Instant::now());
         let hangs = |id: BrokerId| id != request.node_id && sessions.disk_silent_since(id, now).is_some();
         let has_hung = |(_, _, proposal): &(_, _, Proposal)| proposal.in_sync.iter().any(|(id, _)| hangs(*id));
         proposals.iter().map(has_hung).collect::<Vec<bool>>()
     };
+    let last_copies = control.metadata.last_copies();
     let decided = control.metadata.submit(&control.reactor, |controller| {
-        for ((topic, index, proposal), hangs) in proposals.iter().zip(&mut hangs) {
+        for ((topic, index, proposal), is_refused) in proposals.iter().zip(&mut refused) {
+            let log = LogId { topic: *topic, partition: *index };
+            *is_refused |= controller.image().proposal_deletes_last_copy(log, proposal, &last_copies);
             // After a refusal the leader stops waiting for the proposed set, which an earlier copy of this proposal may have made the agreed one.
             let is_current = |held: &Partition| held.partition_epoch == proposal.partition_epoch;
-            *hangs &= controller.image().partition(*topic, *index).is_some_and(is_current);
+            *is_refused &= controller.image().partition(*topic, *index).is_some_and(is_current);
         }
-        let proposals = proposals.into_iter().zip(&hangs).filter_map(|(proposal, hangs)| (!hangs).then_some(proposal));
+        let proposals = proposals.into_iter().zip(&refused).filter_map(|(it, is_refused)| (!is_refused).then_some(it));
         let (broker_id, broker_epoch) = (request.node_id, request.broker_epoch);
         controller.alter_partitions(&AlterPartitions { broker_id, broker_epoch, proposals: proposals.collect() })
     });
     match decided.await {
         Ok(Ok(replies)) => {
             let mut decided = replies.iter().map(|reply| altered(outcome_of(reply)));
-            let outcome = |hangs| if hangs { Some(Altered::Refused) } else { decided.next() };
-            let outcomes = hangs.into_iter().filter_map(outcome).map(Into::into).collect();
+            let outcome = |is_refused| if is_refused { Some(Altered::Refused) } else { decided.next() };
+            let outcomes = refused.into_iter().filter_map(outcome).map(Into::into).collect();
             AlterPartitionsResponse { refusal: Refusal::None.into(), outcomes }
         }
         Ok(Err(_)) => refuse(Refusal::StaleBrokerEpoch),

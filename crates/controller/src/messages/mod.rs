@@ -454,6 +454,9 @@ pub(crate) struct HeartbeatResponse {
     /// Of every node that has said so.
     #[prost(message, repeated, tag = "21")]
     pub(crate) shortages: Vec<DiskShortage>,
+    /// The replicas of the node that may have records which the object store has lost.
+    #[prost(message, repeated, tag = "22")]
+    pub(crate) last_copies: Vec<StoredReplica>,
 }
 
 /// Others lead what a node led whose disk does not answer.

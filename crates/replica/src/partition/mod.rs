@@ -22,6 +22,7 @@ pub mod lead;
 mod leader_events;
 pub(crate) mod load_frame;
 mod mirror;
+pub(crate) mod old_copies;
 mod paused;
 pub mod pending;
 pub mod probe;

@@ -9,6 +9,7 @@ use parking_lot::RwLock;
 use rustc_hash::FxHashMap;
 
 use super::Partition;
+use super::old_copies::OldCopies;
 use super::verifications::Verifications;
 
 /// Power of two; so that lookups of different partitions seldom meet.
@@ -21,6 +22,7 @@ pub struct PartitionRegistry {
     version: AtomicU64,
     /// Those among them that a move waits for.
     pub verifications: Verifications,
+    pub(crate) old_copies: OldCopies,
 }
 
 /// The reason why this node cannot serve a request for a partition.
@@ -38,8 +40,8 @@ pub enum LookupError {
 impl PartitionRegistry {
     /// Creates an empty registry. A read-only follower copies all partitions of a configured leader.
     pub fn new(is_read_only_follower: bool) -> Self {
-        let (shards, version, verifications) = Default::default();
-        PartitionRegistry { is_read_only_follower, shards, version, verifications }
+        let (shards, version, verifications, old_copies) = Default::default();
+        PartitionRegistry { is_read_only_follower, shards, version, verifications, old_copies }
     }
 
     /// Returns the partition if this node leads it.

@@ -123,8 +123,12 @@ impl ReplicaManager {
         self.behind.marks.lock().contains_key(&id)
     }
 
-    /// Serves the replicas that are behind, and never returns. Until it runs, each change of the metadata waits for them.
+    /// Serves the replicas that are behind and deletes old copies, and never returns. Until it runs, each change of the metadata waits for them.
     pub async fn keep_catching_up(&self, metadata: &Metadata, on_role: RoleListener<'_>) {
+        tokio::join!(self.serve_marks(metadata, on_role), self.keep_deleting_old_copies(metadata));
+    }
+
+    async fn serve_marks(&self, metadata: &Metadata, on_role: RoleListener<'_>) {
         let threads = Semaphore::new(THREADS_MAX);
         let mut tasks = FuturesUnordered::new();
         self.behind.is_served.store(true, Ordering::Release);

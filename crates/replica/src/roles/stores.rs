@@ -101,11 +101,12 @@ impl ReplicaManager {
     }
 
     /// Deletes the old copies of a replica in the store `kept` once its rebuild or its move counts.
-    pub(super) fn delete_spares(&self, id: LogId, partition: &Partition, kept: StoreIndex) {
+    pub(super) fn delete_spares(&self, image: &Image, id: LogId, partition: &Partition, kept: StoreIndex) {
         let others = self.stores.online().filter(|store| store.index != kept);
         for store in others.filter(|store| store.storage.log(id).is_some()) {
             if !self.stores.directories.keeps_spare(store.index, partition, self.config.node_id)
                 && !self.needs_old_copy(store, id, partition)
+                && !self.awaits_check(image, store, id)
                 && let Err(error) = store.storage.delete(id)
             {
                 error!(partition = %id, "the old copy of a rebuilt or moved replica could not be deleted: {error}");
@@ -114,7 +115,7 @@ impl ReplicaManager {
     }
 
     /// Returns the store of a replica, if it is online.
-    fn store_of(&self, id: LogId) -> Option<&Arc<Store>> {
+    pub(super) fn store_of(&self, id: LogId) -> Option<&Arc<Store>> {
         self.stores.online().find(|store| self.stores.directories.keeps(store.index, id))
     }
 
@@ -172,7 +173,10 @@ impl ReplicaManager {
             let keeps =
                 |id| id == LogId::METADATA || is_held(&id) && (directories.keeps(store.index, id) || is_spare(id));
             // The task of a replica that is behind deletes its logs.
-            survive(store, store.storage.retain(|id| keeps(id) || self.is_behind(id)))?;
+            survive(
+                store,
+                store.storage.retain(|id| keeps(id) || self.is_behind(id) || self.awaits_check(image, store, id)),
+            )?;
         }
         if directories.has_ledger() {
             directories.place(image, own, &Vec::from_iter(image.partitions().map(|(log, _)| log)), &online)?;

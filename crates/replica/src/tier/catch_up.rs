@@ -59,7 +59,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
             Some((log, is_outage)) = queue.next(|log| Box::pin(copy_and_end(&worker, log))) => {
                 // The other followers do not wait for their own failures.
                 let spared = if is_outage { queue.take_waiting() } else { Default::default() };
-                let keeps_log = |log: &LogId| worker.checks.last_copy_from(*log).is_some();
+                let keeps_log = |log: &LogId| check::may_keep_lost_records(&worker, *log);
                 let (kept, spared): (Vec<_>, Vec<_>) = spared.into_iter().partition(keeps_log);
                 spared.into_iter().filter_map(awaiting).for_each(|(epoch, partition)| end(&partition, epoch, true));
                 // It may follow another leader by now.
@@ -84,7 +84,8 @@ async fn copy_and_end(worker: &Worker, log: LogId) -> bool {
     let successes = worker.tier.cache.successes.value();
     let copied = copy(worker, &partition, leader_epoch).await;
     let is_outage = copied.is_err() && worker.tier.cache.successes.value() == successes;
-    let lossy = partition.tiered().filter(|_| copied.is_err() && worker.checks.has_suspect(log));
+    let has_loss = worker.checks.has_suspect(log) || check::may_keep_lost_records(worker, log);
+    let lossy = partition.tiered().filter(|_| copied.is_err() && has_loss);
     let copied = match &lossy {
         // The leader may have the next records. Otherwise its answer leads back here, before the follower drops its log.
         Some(_) if !partition.is_behind_leaders_disk() => Ok(Copied::All),
@@ -94,7 +95,7 @@ async fn copy_and_end(worker: &Worker, log: LogId) -> bool {
     match copied {
         Ok(Copied::UntilPause) => {}
         Ok(Copied::UntilUpload) => {
-            warn!(partition = %log, "the replica stays behind its leader, because it keeps records that the store has lost");
+            warn!(partition = %log, "the replica stays behind its leader, because it may keep records that the store has lost");
         }
         Ok(Copied::All) | Err(Unavailable) => end(&partition, leader_epoch, copied.is_err()),
     }

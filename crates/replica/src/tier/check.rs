@@ -122,7 +122,11 @@ async fn attempt(worker: &Worker, log: LogId, failures: u32) -> Ended {
 fn update_board(worker: &Worker, log: LogId) {
     let has_loss = worker.checks.pending.borrow().get(&log).is_some_and(PendingChecks::has_loss);
     let known = has_loss.then(|| worker.checks.last_copy_from(log).unwrap_or(KEEPS_NOTHING));
-    if worker.tier.board.set_last_copy(log, known).is_some() && !has_loss {
+    let before = worker.tier.board.set_last_copy(log, known);
+    if before != known {
+        worker.manager.metadata.hurry_heartbeat();
+    }
+    if before.is_some() && !has_loss {
         worker.ended_losses.borrow_mut().insert(log);
     }
     if !has_loss {
@@ -132,8 +136,12 @@ fn update_board(worker: &Worker, log: LogId) {
 
 /// Uploads what the store has lost of a follower's log, before the follower drops that. Returns whether the log still has such records.
 ///
-/// A store that does not answer holds only a follower that knows of a loss, because the partition needs its replicas.
+/// A store that does not answer holds a follower only during a known loss, because the partition needs its replicas.
 pub(super) async fn has_last_copy(worker: &Worker, partition: &Arc<Partition>, tiered: &Arc<Tiered>) -> bool {
+    if let Some(cluster) = &worker.manager.cluster {
+        // The sender lives as long as the cluster.
+        let _ = cluster.last_copies.subscribe().wait_for(Option::is_some).await;
+    }
     let mut checks = partition.with_local(|local| tiered.log.checks_before_restart(local));
     let known = worker.checks.last_copy_from(partition.id);
     // The follower reads the other segments only once its known loss has ended.
@@ -159,7 +167,7 @@ pub(super) async fn has_last_copy(worker: &Worker, partition: &Arc<Partition>, t
                 );
                 return true;
             }
-            Err(_) if known.is_some() => return true,
+            Err(_) if may_keep_lost_records(worker, partition.id) => return true,
             Err(cause) => {
                 warn!(partition = %partition.id, offset = wanted.offset, "the replica drops old records that it has not found in the store: {cause}");
                 return false;
@@ -167,6 +175,33 @@ pub(super) async fn has_last_copy(worker: &Worker, partition: &Arc<Partition>, t
         }
     }
     false
+}
+
+/// Returns whether the replica knows of a last copy, or the metadata leader of a loss for which it has not checked its log.
+pub(super) fn may_keep_lost_records(worker: &Worker, log: LogId) -> bool {
+    worker.checks.last_copy_from(log).is_some()
+        || worker
+            .manager
+            .cluster
+            .as_ref()
+            .is_some_and(|cluster| cluster.last_copies.borrow().iter().any(|it| it.contains(&log)))
+}
+
+/// Uploads what the store has lost of a log that is no replica. Returns the first loss of which that keeps the last copy.
+pub(super) async fn of_old_copy(
+    worker: &Worker,
+    partition: &Arc<Partition>,
+    tiered: &Arc<Tiered>,
+) -> Result<Option<Loss>, TierError> {
+    for wanted in partition.with_local(|local| tiered.log.checks_before_restart(local)) {
+        let check = Check { partition: Arc::clone(partition), tiered: Arc::clone(tiered), wanted };
+        if let Finding::Lost(lost) = check.run(worker).await?
+            && check.last_copy_from(&lost).is_some()
+        {
+            return Ok(Some(lost));
+        }
+    }
+    Ok(None)
 }
 
 fn next_check(worker: &Worker, log: LogId) -> Option<Check> {

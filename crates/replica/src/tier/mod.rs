@@ -10,6 +10,7 @@ mod copies;
 mod load;
 mod lookup;
 mod losses;
+mod old_copies;
 mod peers;
 mod retain;
 mod scrub;

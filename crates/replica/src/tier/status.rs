@@ -217,11 +217,11 @@ impl TierManager {
         Some(status)
     }
 
-    /// Returns the hold of all deletions, a missing segment of another node, or the failure to delete the objects of deleted topics.
+    /// Returns the hold of all deletions, a last copy in an old log, a missing segment of another node, or the failure to delete the objects of deleted topics.
     /// None of them belongs to a replica.
     pub fn topic_deletion_failure(&self) -> Option<String> {
         let board = &self.tier.as_ref()?.board;
-        let failure = [TierWork::Check, TierWork::Delete]
+        let failure = [TierWork::Read, TierWork::Check, TierWork::Delete]
             .into_iter()
             .find_map(|work| board.failures.lock().get(&(ROOT, work)).map(|failure| failure.text.clone()));
         board.hold.lock().clone().or(failure).map(|text| self.on_node(&text))

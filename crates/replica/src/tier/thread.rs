@@ -18,7 +18,9 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::{Tier, TierManager, catch_up, check, collect, copies, load, losses, peers, retain, scrub, upload};
+use super::{
+    Tier, TierManager, catch_up, check, collect, copies, load, losses, old_copies, peers, retain, scrub, upload,
+};
 use crate::partition::appender::{self, Appender};
 
 /// Uploads get about a tenth of a core that they share with a busy reactor.
@@ -150,6 +152,7 @@ async fn run(
     tasks.spawn_local(boxed(upload::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(check::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(losses::run(Rc::clone(&worker))));
+    tasks.spawn_local(boxed(old_copies::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(peers::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(scrub::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(collect::run(Rc::clone(&worker))));

@@ -6,7 +6,7 @@ use alloc::string::String;
 use super::problems::{EXAMPLES_MAX, bytes_text, time_text};
 use super::{Examination, Problem, Severity};
 use crate::tier::copies::COPY_HAS_RUN;
-use crate::tier::{LACKS_SEGMENT_OF, MAY_HAVE_LAST_COPY};
+use crate::tier::{LACKS_SEGMENT_OF, MAY_BE_UPLOADED, MAY_HAVE_LAST_COPY};
 
 /// A shorter wait for an upload is ordinary work.
 const REPORTED_LAG_MS: u64 = 60_000;
@@ -28,9 +28,7 @@ impl Examination {
         if *status != TierStatus::default() {
             let known = self.tiered.entry(format!("{topic}-{partition}")).or_default();
             (known.lag_bytes, known.lag_ms) = (known.lag_bytes.max(status.lag_bytes), known.lag_ms.max(status.lag_ms));
-            // The other replicas advise giving up records that this one can still save.
-            let of_last_copy = status.error.clone().filter(|error| error.contains(MAY_HAVE_LAST_COPY));
-            known.error = of_last_copy.or(known.error.take()).or_else(|| status.error.clone());
+            known.error = known.error.take().into_iter().chain(status.error.clone()).min_by_key(|error| rank(error));
         }
     }
 
@@ -40,9 +38,17 @@ impl Examination {
             // Only the metadata leader adds the advice for a takeover.
             Some(start) => self.tier_copy = self.tier_copy.take().max(Some(error[start..].into())),
             None if error.contains(LACKS_SEGMENT_OF) => _ = self.tier_misses.insert(error.into()),
-            None => self.tiered.entry("deleted topics".into()).or_default().error = Some(error.into()),
+            None => {
+                let name = if error.contains(MAY_HAVE_LAST_COPY) { "old copies" } else { "deleted topics" };
+                self.tiered.entry(name.into()).or_default().error = Some(error.into());
+            }
         }
     }
+}
+
+/// The advice to give records up comes last, because a replica with another error may still save them.
+fn rank(error: &str) -> (bool, bool) {
+    (!error.contains(MAY_HAVE_LAST_COPY), error.contains(MAY_BE_UPLOADED))
 }
 
 pub(super) fn shared(examination: &Examination) -> Option<Problem> {
@@ -70,7 +76,11 @@ pub(super) fn problem(examination: &Examination) -> Option<Problem> {
         0 => "no upload waits".into(),
         bytes => format!("uploads are {} and {} behind", bytes_text(bytes), time_text(lag_ms)),
     };
-    let (severity, code, title, fix) = match all.values().find_map(|status| status.error.as_ref()) {
+    let (severity, code, title, fix) = match all
+        .values()
+        .filter_map(|status| status.error.as_ref())
+        .min_by_key(|error| rank(error).0)
+    {
         Some(error) => (
             Severity::Degraded,
             "TIER_FAILING",

@@ -114,10 +114,11 @@ impl Conditions {
             let is_kept =
                 from != KEEPS_NOTHING && image.tier().log(log).is_none_or(|tiered| tiered.start_offset() <= from);
             if runs(id) || (is_kept && has_directory(id) && partition.replicas.contains(&id)) {
-                let has_checked = |id: BrokerId| {
-                    runs(id) && (partition.in_sync.contains(&id) || self.last_copies.contains_key(&(log, id)))
-                };
-                let unchecked = partition.original().filter(|id| !has_checked(*id) && has_directory(*id));
+                // Also a replica in sync may keep more than its leader, as while the store refuses it.
+                let has_checked = |id: BrokerId| runs(id) && self.last_copies.contains_key(&(log, id));
+                // A new replica may have copied the records before the store lost them.
+                let adding = partition.adding().iter().copied().filter(|id| runs(*id));
+                let unchecked = partition.original().chain(adding).filter(|id| !has_checked(*id) && has_directory(*id));
                 copies.extend(unchecked.map(|id| ((log, id), MAY_KEEP_ANY)));
                 copies.extend((runs(id) && from != KEEPS_NOTHING).then_some(((log, id), from)));
             }

@@ -8,10 +8,12 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::ids::{BrokerId, LogId};
+use crate::metadata::alter_partition::alter;
 use crate::metadata::elect::Edit;
 use crate::metadata::fitness::LastCopies;
 use crate::metadata::offline::{ReplicaChange, ReplicaEvent};
 use crate::metadata::{Controller, Decision, Image, Partition};
+use crate::partition::leader::Proposal;
 
 /// A node has read all records of its replica, and its disk has answered a write since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,6 +63,14 @@ impl Image {
         let deleted =
             |partition: &Partition| partition.dropped_last_copy(log, &Vec::from_iter(partition.target()), last_copies);
         self.partition(log.topic, log.partition).and_then(deleted).is_some()
+    }
+
+    /// Returns whether a proposal of the leader would end such a move.
+    pub fn proposal_deletes_last_copy(&self, log: LogId, proposal: &Proposal, last_copies: &LastCopies) -> bool {
+        // A leader that recovers has to propose before it serves.
+        let partition = self.partition(log.topic, log.partition).filter(|it| it.moving.is_some() && !it.recovering);
+        let ends_move = |it: &Partition| alter(self, it, it.leader, proposal).is_ok_and(|after| after.moving.is_none());
+        partition.is_some_and(ends_move) && self.move_deletes_last_copy(log, last_copies)
     }
 
     /// Returns each report that would end a move now. The time grows with all partitions.

@@ -11,6 +11,8 @@ use crate::rule::{Rule, upheld};
 
 /// The words by which the status knows the error of a replica that keeps lost records.
 pub const MAY_HAVE_LAST_COPY: &str = "may have the last copy";
+/// The same for the error of a replica that lacks them.
+pub const MAY_BE_UPLOADED: &str = "A replica that has them uploads them again";
 /// The same for the error of a node that misses the segment of another.
 pub const LACKS_SEGMENT_OF: &str = "its store lacks the newest segment of";
 /// The pause before a replica checks a lost segment again.
@@ -54,6 +56,11 @@ impl TieredLog {
         if self.agrees_before(tiered_end, local) { tiered_end.max(local.high_watermark) } else { local.high_watermark }
     }
 
+    /// Returns whether a log that is no replica any more has tiered records that the node's `present` copy lacks.
+    pub fn needs_check(&self, old: Range<Offset>, present_start: Option<Offset>) -> bool {
+        old.start.max(self.start_offset()) < old.end.min(self.end_offset()).min(present_start.unwrap_or(Offset::MAX))
+    }
+
     /// Returns the range that a replica uploads for a lost segment, if it has all records of that which are not deleted.
     pub fn replacement(&self, segment: &TieredSegment, local: LocalLog<'_>, stable_offset: Offset) -> Option<Span> {
         let span = Span::of(segment).rest_from(self.start_offset())?;
@@ -64,16 +71,21 @@ impl TieredLog {
 }
 
 impl Image {
-    /// Returns for each running node the segment with the newest records among the partitions that it leads.
+    /// Returns for each running node the last segment of one partition that it leads: one that `is_wanted`, or else that with the
+    /// newest records.
     ///
     /// Those without a replica on `viewer` come first, because that node may have uploaded the others again into a store of its own.
-    pub fn newest_tiered_segments(&self, viewer: BrokerId) -> BTreeMap<BrokerId, (LogId, TieredSegment)> {
+    pub fn newest_tiered_segments(
+        &self,
+        viewer: BrokerId,
+        mut is_wanted: impl FnMut(LogId, SegmentId) -> bool,
+    ) -> BTreeMap<BrokerId, (LogId, TieredSegment)> {
         let mut newest = BTreeMap::new();
         for (log, partition) in self.partitions().filter(|(_, partition)| self.is_active(partition.leader)) {
             let Some(last) = self.tier().log(log).and_then(|tiered| tiered.segment_before(tiered.end_offset())) else {
                 continue;
             };
-            let rank = (!partition.replicas.contains(&viewer), last.newest_ms);
+            let rank = (is_wanted(log, last.id), !partition.replicas.contains(&viewer), last.newest_ms);
             if newest.get(&partition.leader).is_none_or(|(known, _)| *known < rank) {
                 newest.insert(partition.leader, (rank, (log, *last)));
             }

@@ -23,7 +23,9 @@ mod tests;
 mod window;
 
 pub use catalog::{Catalog, Root, TierRecord};
-pub use check::{LACKS_SEGMENT_OF, LocalCopy, MAY_HAVE_LAST_COPY, PendingChecks, RECHECK_MS, SegmentCheck};
+pub use check::{
+    LACKS_SEGMENT_OF, LocalCopy, MAY_BE_UPLOADED, MAY_HAVE_LAST_COPY, PendingChecks, RECHECK_MS, SegmentCheck,
+};
 pub use decide::{Action, Change, Outcome};
 pub use log::{SegmentId, TieredLog, TieredSegment};
 pub use replica::{CatchUp, LocalLog, Retention, Span, next_upload};

@@ -3,8 +3,10 @@
 use chronik_state::metadata::fitness::{Conditions, DamagedReplicas, KEEPS_NOTHING, LastCopies};
 use chronik_state::metadata::members::{Command, LogEnds, RefusalKind};
 use chronik_state::metadata::offline::{ReplicaChange, ReplicaEvent};
+use chronik_state::metadata::quorum::VoterChange;
 use chronik_state::metadata::record::{NO_LEADER, Record};
 use chronik_state::metadata::{Controller, Reassignment};
+use chronik_state::partition::leader::Proposal;
 
 use crate::cluster::{Cluster, RESTORE_COPIES_MS, remove};
 
@@ -159,6 +161,37 @@ fn no_move_deletes_the_last_copy_of_tiered_records() {
 }
 
 #[test]
+fn a_move_waits_while_its_end_and_its_cancellation_may_delete_a_last_copy() {
+    let mut cluster = Cluster::new(4, 0);
+    cluster.create(1, 3, |_| 1);
+    let (log, held) = cluster.image().partitions().next().map(|(log, held)| (log, held.clone())).unwrap();
+    let [leader, second, third] = held.replicas[..] else { panic!("three replicas") };
+    let (spare, topic) = (10 - leader - second - third, cluster.image().topic_by_id(log.topic).unwrap().name.clone());
+    cluster.kill(third);
+    let replicas = Some(vec![leader, second, spare]);
+    let wanted = Reassignment { topic, partition: 0, replicas, may_change_count: true };
+    cluster.decide(|it| it.reassign_by_damage(&[wanted], &DamagedReplicas::new(), &LastCopies::new()));
+    let (image, mut conditions) = (cluster.image().clone(), Conditions::default());
+    let moving = image.partition(log.topic, log.partition).unwrap();
+    let proposal = |members: &[i32]| Proposal {
+        leader_epoch: moving.leader_epoch,
+        partition_epoch: moving.partition_epoch,
+        in_sync: Vec::from_iter(members.iter().map(|id| (*id, image.broker(*id).unwrap().epoch))),
+        voters: VoterChange::Keep,
+    };
+    let is_held = |members: &[i32], copies| image.proposal_deletes_last_copy(log, &proposal(members), &copies);
+    assert!(!is_held(&[leader, second, spare], conditions.last_copies(&image)));
+    for (reporter, is_moving) in [(leader, true), (spare, false)] {
+        conditions.note_last_copies(reporter, [(log, KEEPS_NOTHING)].into_iter());
+        assert!(is_held(&[leader, second, spare], conditions.last_copies(&image)));
+        assert!(!is_held(&[leader], conditions.last_copies(&image)));
+        cluster.reconciler.note_last_copies(conditions.last_copies(&image));
+        cluster.step();
+        assert_eq!(cluster.image().partitions().next().unwrap().1.replicas.contains(&spare), is_moving);
+    }
+}
+
+#[test]
 fn a_stopped_replica_may_have_what_the_store_has_lost() {
     let mut cluster = Cluster::new(3, 0);
     cluster.create(1, 3, |_| 1);
@@ -178,6 +211,7 @@ fn a_stopped_replica_may_have_what_the_store_has_lost() {
     };
     assert_eq!(is_refused(1, KEEPS_NOTHING, &[1, 2]), [true, true]);
     assert_eq!(is_refused(1, KEEPS_NOTHING, &[2, 3]), [false, true]);
+    assert_eq!(is_refused(1, KEEPS_NOTHING, &[1, 3]), [true, true], "node 2 is in sync, and has not checked its log");
     assert_eq!(is_refused(3, KEEPS_NOTHING, &[1, 2]), [false, false], "the running nodes know of no loss");
     assert_eq!(is_refused(3, 0, &[1, 2]), [true, true], "it has reported its copy before it stopped");
 }

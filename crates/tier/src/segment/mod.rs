@@ -15,7 +15,7 @@ mod upload_budget;
 
 use chronik_log::ReadError;
 use chronik_state::tier::owner::NotOwner;
-use chronik_state::tier::{LACKS_SEGMENT_OF, MAY_HAVE_LAST_COPY};
+use chronik_state::tier::{LACKS_SEGMENT_OF, MAY_BE_UPLOADED, MAY_HAVE_LAST_COPY};
 
 pub use check::{Loss, check, looks_whole};
 pub use cost::Cost;
@@ -37,17 +37,19 @@ pub enum TierError {
     Damaged(String),
     #[error(
         "the store has lost records of which this node {MAY_HAVE_LAST_COPY} ({loss}), and the node cannot upload them \
-         again: {reason}. It keeps its disk from offset {offset} on. If that lasts, restore the object, or save the records \
-         and give up those before offset {end_offset} with DeleteRecords{}",
+         again: {reason}. It keeps its disk from offset {offset} on. If that lasts, restore the object, or make this node the leader, \
+         save the records, and give up those before offset {end_offset} with DeleteRecords{}",
         with_intact(*.intact_offsets)
     )]
     LastCopy { loss: String, reason: String, offset: i64, end_offset: i64, intact_offsets: i64 },
     #[error(
-        "the store has lost records ({loss}). A replica that has them uploads them again within a minute, so start any \
-         that is stopped. Otherwise restore the object, or give up the records before offset {end_offset} with DeleteRecords{}",
+        "the store has lost records ({loss}). {MAY_BE_UPLOADED} within a minute, so start any \
+         that is stopped, and see that all nodes have the same store. Otherwise restore the object, or give up the records before offset {end_offset} with DeleteRecords{}",
         with_intact(*.intact_offsets)
     )]
     Lost { loss: String, end_offset: i64, intact_offsets: i64 },
+    #[error("the old copy in {directory} stays, and is uploaded once that works: {cause}")]
+    InOldCopy { directory: String, cause: Box<TierError> },
     #[error("{LACKS_SEGMENT_OF} node {leader} ({key})")]
     OfOtherNode { key: String, leader: i32 },
     #[error("it has only a part of their segment")]
