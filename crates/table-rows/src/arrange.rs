@@ -50,7 +50,8 @@ fn arrange(columns: &mut [Column], parent: &str, mapping: &Mapping) {
     }
     let first_use = |column: &Column| origins.get(&column.id)?.first;
     let mut places = Vec::from_iter((0..columns.len()).filter(|place| first_use(&columns[*place]).is_some()));
-    if places.is_sorted_by_key(|place| first_use(&columns[*place])) {
+    let has_old_property = places.iter().any(|place| !mapping.is_new_property(&origins[&columns[*place].id]));
+    if !has_old_property && places.is_sorted_by_key(|place| first_use(&columns[*place])) {
         return;
     }
     let mut unnamed =

@@ -716,8 +716,11 @@ fn a_new_table_names_json_properties_that_differ_in_case_as_an_old_one_has() {
     old.commit();
     old.send_bytes(r#"{"userId":2}"#);
     let mut new = Table::of(Format::Json, &[version("userID"), version("userId")]);
+    new.writer = RowWriter::new(Mapping::default(), Options { arranges_columns: true, ..APPEND });
     new.send_bytes(r#"{"userID":1}"#);
     new.send_bytes(r#"{"userId":2}"#);
+    new.commit();
+    new.writer = RowWriter::new(new.writer.mapping().arranged(true), APPEND);
     let expected = json!([{"userID": 1}, {"userId_2": 2}]);
     assert_eq!([old.values(), new.values()], [expected.clone(), expected]);
 }
