@@ -151,13 +151,19 @@ impl Directories {
     }
 
     /// Makes the ledger fit a whole `image` and the logs in the `online` stores. [`Directories::keeps`] then tells which
-    /// logs are left over.
-    pub fn adopt(&self, image: &Image, own: BrokerId, online: &[OnlineStore]) -> Result<(), DirectoryError> {
+    /// logs are left over. A replica that `is_open` stays in its store.
+    pub fn adopt(
+        &self,
+        image: &Image,
+        own: BrokerId,
+        online: &[OnlineStore],
+        is_open: &dyn Fn(LogId) -> bool,
+    ) -> Result<(), DirectoryError> {
         let held = |log: &LogId| image.partition(log.topic, log.partition).filter(|held| held.replicas.contains(&own));
         self.change(|ledger| {
             ledger.replicas.retain(|log, _| held(log).is_some());
             self.note_awaited(ledger);
-            self.adopt_copies(ledger, image, own, online)
+            self.adopt_copies(ledger, image, own, online, is_open)
         })
     }
 
@@ -165,7 +171,9 @@ impl Directories {
     /// [`Directories::save_choice`].
     pub fn choose_copies(&self, image: &Image, own: BrokerId) -> bool {
         let online = self.online(|_| false);
-        self.ledger.as_ref().is_some_and(|ledger| self.adopt_copies(&mut ledger.lock(), image, own, &online))
+        self.ledger
+            .as_ref()
+            .is_some_and(|ledger| self.adopt_copies(&mut ledger.lock(), image, own, &online, &|_| false))
     }
 
     /// Saves the ledger of a stopped node. It keeps the paths of the last start, because the command may work on copies.
@@ -173,7 +181,14 @@ impl Directories {
         self.ledger.as_ref().map_or(Ok(()), |ledger| self.open[0].write_ledger(&ledger.lock()))
     }
 
-    fn adopt_copies(&self, ledger: &mut Ledger, image: &Image, own: BrokerId, online: &[OnlineStore]) -> bool {
+    fn adopt_copies(
+        &self,
+        ledger: &mut Ledger,
+        image: &Image,
+        own: BrokerId,
+        online: &[OnlineStore],
+        is_open: &dyn Fn(LogId) -> bool,
+    ) -> bool {
         let mut copies = BTreeMap::<_, Vec<_>>::new();
         for store in online {
             let storage = &self.open[usize::from(store.index)].storage;
@@ -183,7 +198,7 @@ impl Directories {
             }
         }
         let mut has_changed = false;
-        for (log, copies) in &copies {
+        for (log, copies) in copies.iter().filter(|(log, _)| !is_open(**log)) {
             let held = image.partition(log.topic, log.partition).filter(|held| held.replicas.contains(&own));
             has_changed |= held.is_some_and(|partition| ledger.adopt(*log, partition, own, copies));
         }

@@ -294,8 +294,10 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         removal::stop(control);
     }
     if response.refusal() == Refusal::None {
-        let last_copies = response.last_copies.iter().filter_map(StoredReplica::log);
-        control.cluster.last_copies.send_replace(Some(last_copies.collect()));
+        if !response.awaits_reports {
+            let last_copies = response.last_copies.iter().filter_map(StoredReplica::log);
+            control.cluster.last_copies.send_replace(Some(last_copies.collect()));
+        }
         let said = response.shortages.iter();
         let shortages = said.map(|&DiskShortage { node_id, free_bytes, reserve_bytes, is_wal_disk }| {
             (node_id, Shortage { free_bytes, reserve_bytes, is_wal_disk })

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use chronik_metadata_raft::index_at;
 use chronik_state::ids::{BrokerId, LogId, Offset, TopicId};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
+use chronik_state::metadata::fitness::LastCopies;
 use chronik_state::metadata::offline::ReplicaEvent;
 use chronik_state::metadata::record::Room;
 use chronik_state::metadata::{
@@ -199,10 +200,18 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
             let fenced = control.cluster.known().broker(id).is_none_or(|broker| broker.fenced);
             let unsynced_at = broker.unsynced.as_ref().map(|unsynced| unsynced.at);
             let sync_offset = unsynced_at.filter(|at| is_known_to_all(control, &request, *at)).unwrap_or_default();
-            let own = metadata.last_copies().into_keys().filter(|(_, node)| *node == id);
-            let (refusal, last_copies) =
-                (Refusal::None.into(), own.map(|(log, _)| StoredReplica::of_log(log)).collect());
-            HeartbeatResponse { refusal, fenced, may_stop, sync_offset, relief: None, shortages, last_copies }
+            let known = known_last_copies(control);
+            let own = known.iter().flat_map(|copies| copies.keys()).filter(|(_, node)| *node == id);
+            HeartbeatResponse {
+                refusal: Refusal::None.into(),
+                fenced,
+                may_stop,
+                sync_offset,
+                relief: None,
+                shortages,
+                last_copies: own.map(|(log, _)| StoredReplica::of_log(*log)).collect(),
+                awaits_reports: known.is_none(),
+            }
         }
     }
 }
@@ -374,11 +383,11 @@ pub(super) async fn alter_partitions(control: &Control, request: AlterPartitions
         let has_hung = |(_, _, proposal): &(_, _, Proposal)| proposal.in_sync.iter().any(|(id, _)| hangs(*id));
         proposals.iter().map(has_hung).collect::<Vec<bool>>()
     };
-    let last_copies = control.metadata.last_copies();
+    let last_copies = known_last_copies(control);
     let decided = control.metadata.submit(&control.reactor, |controller| {
         for ((topic, index, proposal), is_refused) in proposals.iter().zip(&mut refused) {
             let log = LogId { topic: *topic, partition: *index };
-            *is_refused |= controller.image().proposal_deletes_last_copy(log, proposal, &last_copies);
+            *is_refused |= controller.image().proposal_deletes_last_copy(log, proposal, last_copies.as_ref());
             // After a refusal the leader stops waiting for the proposed set, which an earlier copy of this proposal may have made the agreed one.
             let is_current = |held: &Partition| held.partition_epoch == proposal.partition_epoch;
             *is_refused &= controller.image().partition(*topic, *index).is_some_and(is_current);
@@ -397,6 +406,11 @@ pub(super) async fn alter_partitions(control: &Control, request: AlterPartitions
         Ok(Err(_)) => refuse(Refusal::StaleBrokerEpoch),
         Err(error) => refuse(refusal(&error)),
     }
+}
+
+/// A new metadata leader knows them once every running node has reported.
+fn known_last_copies(control: &Control) -> Option<LastCopies> {
+    control.cluster.reported_damage().ok().map(|_| control.metadata.last_copies())
 }
 
 fn proposal(message: &InSyncProposal) -> Option<(TopicId, i32, Proposal)> {

@@ -457,6 +457,9 @@ pub(crate) struct HeartbeatResponse {
     /// The replicas of the node that may have records which the object store has lost.
     #[prost(message, repeated, tag = "22")]
     pub(crate) last_copies: Vec<StoredReplica>,
+    /// The metadata leader does not know them yet.
+    #[prost(bool, tag = "23")]
+    pub(crate) awaits_reports: bool,
 }
 
 /// Others lead what a node led whose disk does not answer.

@@ -31,8 +31,10 @@ impl ReplicaManager {
                 let held =
                     image.partition(id.topic, id.partition).filter(|it| it.replicas.contains(&self.config.node_id));
                 let store = self.stores.at(index);
-                let is_replica = held.is_some() && self.stores.directories.keeps(index, id);
-                if !is_replica
+                let is_needed = held.is_some_and(|held| {
+                    self.stores.directories.keeps(index, id) || self.keeps_old_copy(store, id, held)
+                });
+                if !is_needed
                     && !store.is_offline()
                     && !self.stores.first().shutdown.has_failed()
                     && let Err(error) = store.storage.delete(id)

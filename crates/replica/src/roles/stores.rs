@@ -104,14 +104,19 @@ impl ReplicaManager {
     pub(super) fn delete_spares(&self, image: &Image, id: LogId, partition: &Partition, kept: StoreIndex) {
         let others = self.stores.online().filter(|store| store.index != kept);
         for store in others.filter(|store| store.storage.log(id).is_some()) {
-            if !self.stores.directories.keeps_spare(store.index, partition, self.config.node_id)
-                && !self.needs_old_copy(store, id, partition)
+            if !self.keeps_old_copy(store, id, partition)
                 && !self.awaits_check(image, store, id)
                 && let Err(error) = store.storage.delete(id)
             {
                 error!(partition = %id, "the old copy of a rebuilt or moved replica could not be deleted: {error}");
             }
         }
+    }
+
+    /// Returns whether a replica still needs its copy in another store.
+    pub(super) fn keeps_old_copy(&self, old: &Store, id: LogId, partition: &Partition) -> bool {
+        self.stores.directories.keeps_spare(old.index, partition, self.config.node_id)
+            || self.needs_old_copy(old, id, partition)
     }
 
     /// Returns the store of a replica, if it is online.
@@ -133,7 +138,7 @@ impl ReplicaManager {
 
     /// As [`Self::needs_old_copy`], for a start. No reader has met the lost files of the present copy yet.
     fn start_needs_old_copy(&self, old: &Store, id: LogId, partition: &Partition) -> bool {
-        if old.storage.log(id).is_some_and(|log| log.directory().join(GIVEN_UP_FILE).exists()) {
+        if is_given_up(old, id) {
             return false;
         }
         if let Some(log) = self.store_of(id).and_then(|store| store.storage.log(id)) {
@@ -163,7 +168,8 @@ impl ReplicaManager {
         self.changes.lock().clear();
         // The room of the node may have changed.
         self.has_changes.notify_one();
-        directories.adopt(image, own, &online)?;
+        let is_open = |id| self.partitions.partition(id).is_some_and(|open| !self.stores.at(open.store).is_offline());
+        directories.adopt(image, own, &online, &is_open)?;
         for store in self.stores.online() {
             let is_spare = |id: LogId| {
                 image.partition(id.topic, id.partition).is_some_and(|held| {
@@ -172,11 +178,9 @@ impl ReplicaManager {
             };
             let keeps =
                 |id| id == LogId::METADATA || is_held(&id) && (directories.keeps(store.index, id) || is_spare(id));
+            let awaits_check = |id| !is_given_up(store, id) && self.awaits_check(image, store, id);
             // The task of a replica that is behind deletes its logs.
-            survive(
-                store,
-                store.storage.retain(|id| keeps(id) || self.is_behind(id) || self.awaits_check(image, store, id)),
-            )?;
+            survive(store, store.storage.retain(|id| keeps(id) || self.is_behind(id) || awaits_check(id)))?;
         }
         if directories.has_ledger() {
             directories.place(image, own, &Vec::from_iter(image.partitions().map(|(log, _)| log)), &online)?;
@@ -220,6 +224,10 @@ impl ReplicaManager {
         online.iter_mut().for_each(|store| store.is_full |= self.stores.at(store.index).hangs());
         online
     }
+}
+
+fn is_given_up(old: &Store, id: LogId) -> bool {
+    old.storage.log(id).is_some_and(|log| log.directory().join(GIVEN_UP_FILE).exists())
 }
 
 /// A store without the log has an empty copy.

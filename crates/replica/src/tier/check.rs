@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::ids::{LogId, Offset};
-use chronik_state::metadata::fitness::KEEPS_NOTHING;
 use chronik_state::tier::{PendingChecks, RECHECK_MS, SegmentCheck, SegmentId, TieredSegment};
 use chronik_tier::segment::{
     Loss, PartsUpload, Replacement, Retry, SegmentUpload, TierError, check, names, read_producers,
@@ -120,8 +119,8 @@ async fn attempt(worker: &Worker, log: LogId, failures: u32) -> Ended {
 }
 
 fn update_board(worker: &Worker, log: LogId) {
-    let has_loss = worker.checks.pending.borrow().get(&log).is_some_and(PendingChecks::has_loss);
-    let known = has_loss.then(|| worker.checks.last_copy_from(log).unwrap_or(KEEPS_NOTHING));
+    let known = worker.checks.pending.borrow().get(&log).and_then(PendingChecks::report);
+    let has_loss = known.is_some();
     let before = worker.tier.board.set_last_copy(log, known);
     if before != known {
         worker.manager.metadata.hurry_heartbeat();
@@ -195,7 +194,9 @@ pub(super) async fn of_old_copy(
 ) -> Result<Option<Loss>, TierError> {
     for wanted in partition.with_local(|local| tiered.log.checks_before_restart(local)) {
         let check = Check { partition: Arc::clone(partition), tiered: Arc::clone(tiered), wanted };
-        if let Finding::Lost(lost) = check.run(worker).await?
+        let finding = check.run(worker).await;
+        if check.is_live(worker)
+            && let Finding::Lost(lost) = finding?
             && check.last_copy_from(&lost).is_some()
         {
             return Ok(Some(lost));
@@ -227,15 +228,19 @@ struct Check {
 }
 
 impl Check {
-    fn is_live(&self) -> bool {
-        self.partition.tiered_log().contains(self.wanted.segment.id)
+    /// A replica learns of a deletion before the image shows it, and an old copy never.
+    fn is_live(&self, worker: &Worker) -> bool {
+        let (segment, image) = (&self.wanted.segment, worker.manager.metadata.image());
+        let is_deleted = image.topic_by_id(self.partition.id.topic).is_none()
+            || image.tier().log(self.partition.id).is_some_and(|tiered| segment.end_offset <= tiered.start_offset());
+        self.partition.tiered_log().contains(segment.id) && !is_deleted
     }
 
     /// Returns whether the replica keeps records that the store has lost.
     async fn run_and_note(&self, worker: &Worker) -> Result<bool, TierError> {
         let (log, result) = (self.partition.id, self.run(worker).await);
         // Retention may delete the segment at any time.
-        let finding = if self.is_live() { result? } else { Finding::Intact };
+        let finding = if self.is_live(worker) { result? } else { Finding::Intact };
         self.note(worker, &finding);
         let SegmentCheck { segment, missed_offset, .. } = self.wanted;
         if let Finding::Lost(lost) = finding {
@@ -276,7 +281,7 @@ impl Check {
     }
 
     async fn run(&self, worker: &Worker) -> Result<Finding, TierError> {
-        let Some(first) = self.look(worker).await?.filter(|_| self.is_live()) else { return Ok(Finding::Intact) };
+        let Some(first) = self.look(worker).await?.filter(|_| self.is_live(worker)) else { return Ok(Finding::Intact) };
         // The rule that has archived an object would take its next upload too.
         if first.cause.is_archived() {
             return Ok(Finding::Lost(first));

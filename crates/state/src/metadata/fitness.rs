@@ -111,11 +111,17 @@ impl Conditions {
         for (&(log, id), &from) in &self.last_copies {
             let Some(partition) = image.partition(log.topic, log.partition) else { continue };
             // A stopped node may have been the only one to know of the loss.
-            let is_kept =
-                from != KEEPS_NOTHING && image.tier().log(log).is_none_or(|tiered| tiered.start_offset() <= from);
+            let is_kept = from != KEEPS_NOTHING
+                && image.tier().log(log).is_none_or(|tiered| tiered.start_offset() <= from.max(0));
             if runs(id) || (is_kept && has_directory(id) && partition.replicas.contains(&id)) {
                 // Also a replica in sync may keep more than its leader, as while the store refuses it.
-                let has_checked = |id: BrokerId| runs(id) && self.last_copies.contains_key(&(log, id));
+                // If only a stopped node has reported, the loss may have ended, and no other will report it.
+                let is_confirmed = runs(id);
+                let has_checked = |id: BrokerId| {
+                    let is_trusted =
+                        !is_confirmed && (partition.in_sync.contains(&id) || partition.adding().contains(&id));
+                    runs(id) && (is_trusted || self.last_copies.contains_key(&(log, id)))
+                };
                 // A new replica may have copied the records before the store lost them.
                 let adding = partition.adding().iter().copied().filter(|id| runs(*id));
                 let unchecked = partition.original().chain(adding).filter(|id| !has_checked(*id) && has_directory(*id));

@@ -65,12 +65,18 @@ impl Image {
         self.partition(log.topic, log.partition).and_then(deleted).is_some()
     }
 
-    /// Returns whether a proposal of the leader would end such a move.
-    pub fn proposal_deletes_last_copy(&self, log: LogId, proposal: &Proposal, last_copies: &LastCopies) -> bool {
+    /// Returns whether a proposal of the leader would end such a move. While the `last_copies` are unknown, any tiered partition may have one.
+    pub fn proposal_deletes_last_copy(
+        &self,
+        log: LogId,
+        proposal: &Proposal,
+        last_copies: Option<&LastCopies>,
+    ) -> bool {
         // A leader that recovers has to propose before it serves.
         let partition = self.partition(log.topic, log.partition).filter(|it| it.moving.is_some() && !it.recovering);
         let ends_move = |it: &Partition| alter(self, it, it.leader, proposal).is_ok_and(|after| after.moving.is_none());
-        partition.is_some_and(ends_move) && self.move_deletes_last_copy(log, last_copies)
+        partition.is_some_and(ends_move)
+            && last_copies.map_or(self.tier().log(log).is_some(), |copies| self.move_deletes_last_copy(log, copies))
     }
 
     /// Returns each report that would end a move now. The time grows with all partitions.

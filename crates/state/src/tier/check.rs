@@ -7,6 +7,7 @@ use core::ops::Range;
 use super::{LocalLog, SegmentId, Span, TieredLog, TieredSegment};
 use crate::ids::{BrokerId, LogId, Offset, TimestampMs};
 use crate::metadata::Image;
+use crate::metadata::fitness::{KEEPS_NOTHING, MAY_KEEP_ANY};
 use crate::rule::{Rule, upheld};
 
 /// The words by which the status knows the error of a replica that keeps lost records.
@@ -182,6 +183,13 @@ impl PendingChecks {
         self.suspects.values().find_map(|suspect| suspect.last_copy_from)
     }
 
+    /// Returns the offset that the replica reports during a loss. Until it has checked its other segments, it may keep any.
+    pub fn report(&self) -> Option<Offset> {
+        let is_checking = self.suspects.values().any(|suspect| suspect.missed_offset.is_none());
+        let kept = if is_checking { MAY_KEEP_ANY } else { self.last_copy_from().unwrap_or(KEEPS_NOTHING) };
+        self.has_loss().then_some(kept)
+    }
+
     /// Returns whether a node has missed a record that no check has found since.
     pub fn has_missed_record(&self) -> bool {
         self.suspects.values().any(|suspect| suspect.missed_offset.is_some())
@@ -293,6 +301,18 @@ mod tests {
 
     fn local(epochs: &LeaderEpochs) -> LocalLog<'_> {
         LocalLog { start_offset: 25, end_offset: 60, high_watermark: 60, epochs }
+    }
+
+    #[test]
+    fn a_replica_may_keep_any_record_until_it_has_checked_all() {
+        let ((log, epochs), mut pending) = (six_segments(), PendingChecks::default());
+        pending.suspect(&segment(0), 5);
+        let check = pending.next(&log, local(&epochs), 0).unwrap();
+        assert_eq!(pending.report(), None);
+        pending.on_loss(&check, 5, &(0..10), &log, local(&epochs), 0);
+        assert_eq!(pending.report(), Some(MAY_KEEP_ANY));
+        run(&mut pending, 0, &[]);
+        assert_eq!(pending.report(), Some(KEEPS_NOTHING));
     }
 
     /// Returns the bases of the segments that a replica checks at `now_ms`, if it cannot upload those of `lost`. Then follows

@@ -179,7 +179,7 @@ fn a_move_waits_while_its_end_and_its_cancellation_may_delete_a_last_copy() {
         in_sync: Vec::from_iter(members.iter().map(|id| (*id, image.broker(*id).unwrap().epoch))),
         voters: VoterChange::Keep,
     };
-    let is_held = |members: &[i32], copies| image.proposal_deletes_last_copy(log, &proposal(members), &copies);
+    let is_held = |members: &[i32], copies| image.proposal_deletes_last_copy(log, &proposal(members), Some(&copies));
     assert!(!is_held(&[leader, second, spare], conditions.last_copies(&image)));
     for (reporter, is_moving) in [(leader, true), (spare, false)] {
         conditions.note_last_copies(reporter, [(log, KEEPS_NOTHING)].into_iter());
@@ -214,6 +214,7 @@ fn a_stopped_replica_may_have_what_the_store_has_lost() {
     assert_eq!(is_refused(1, KEEPS_NOTHING, &[1, 3]), [true, true], "node 2 is in sync, and has not checked its log");
     assert_eq!(is_refused(3, KEEPS_NOTHING, &[1, 2]), [false, false], "the running nodes know of no loss");
     assert_eq!(is_refused(3, 0, &[1, 2]), [true, true], "it has reported its copy before it stopped");
+    assert_eq!(is_refused(3, 0, &[1, 3]), [false, true], "the running nodes may have mended that loss");
 }
 
 #[test]

@@ -164,7 +164,7 @@ impl World {
         let Some(stores) = &mut running_mut(&mut self.nodes, id).stores else { return true };
         let held = Vec::from_iter(image.partitions().filter(|(_, partition)| partition.replicas.contains(&id)));
         let online = |stores: &Stores| stores.directories.online(|index| stores.failed.contains(&index));
-        if stores.directories.adopt(image, id, &online(stores)).is_err() {
+        if stores.directories.adopt(image, id, &online(stores), &|_| false).is_err() {
             return false;
         }
         for (log, _) in

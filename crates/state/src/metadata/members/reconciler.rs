@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use super::{LEVEL, Plan, PlannedMove};
 use crate::ids::{BrokerId, LogId};
 use crate::metadata::elect::Edit;
-use crate::metadata::fitness::{DamagedReplicas, LastCopies};
+use crate::metadata::fitness::{DamagedReplicas, LastCopies, MAY_KEEP_ANY};
 use crate::metadata::record::{BrokerRecord, MoveOriginRecord, NO_LEADER, RebalanceRecord, Record, Transition};
 use crate::metadata::{Controller, Decision, Image, Partition};
 use crate::rule::{Rule, upheld};
@@ -177,6 +177,10 @@ impl Reconciler {
     fn cancel_for_last_copy(&self, image: &Image, log: LogId) -> Option<Step> {
         let partition = image.partition(log.topic, log.partition).filter(|partition| partition.moving.is_some())?;
         let id = partition.dropped_last_copy(log, &Vec::from_iter(partition.target()), &self.last_copies)?;
+        // A running replica is about to report, and the move waits for that.
+        if self.last_copies.get(&(log, id)) == Some(&MAY_KEEP_ANY) && image.is_active(id) {
+            return None;
+        }
         let mut edit = Edit::of(partition);
         let is_cancelled = partition.may_return(log, &self.damaged, &self.last_copies) && edit.call_off_move();
         let record = edit.into_record(log).filter(|_| is_cancelled)?;
