@@ -280,6 +280,10 @@ impl Image {
                 let is_news = (now.has_old_rows && !before.has_old_rows)
                     || now.mixed_columns > before.mixed_columns
                     || now.split_columns > before.split_columns;
+                // The writer may report a snapshot again in a turn that began before `table resume`.
+                if head.sequence > 0 && head.sequence == table.acknowledged_sequence && now == before {
+                    head.totals.has_guessed_order &= table.head.totals.has_guessed_order;
+                }
                 table.acknowledged_sequence = if is_news { 0 } else { table.acknowledged_sequence.min(head.sequence) };
                 // The acknowledged offsets of a deleted topic or a rolled back snapshot must not hide later ones.
                 let lineage = self.topic(name).and_then(|topic| crate::backup::Lineage::of(&topic.configs));

@@ -103,6 +103,29 @@ fn a_pending_rebuild_never_becomes_a_deletion() {
 }
 
 #[test]
+fn a_running_turn_undoes_no_acknowledgement_of_guessed_rows() {
+    let head = |sequence, guessed_rows| {
+        let flaws = Flaws { guessed_rows, ..Flaws::default() };
+        let totals = Totals { rows: 30, has_guessed_order: true, flaws, ..Totals::default() };
+        Head { topic_id: LOG.topic, sequence, totals, ..Head::default() }
+    };
+    let commit =
+        |image: &Image, head| applied(image.clone(), &image.report_table("t", 0, 0, Report::Commit(head)).unwrap());
+    let table = |image: &Image| Table::clone(image.tables().table("t").unwrap());
+    let partition = PartitionRecord { topic_id: LOG.topic, replicas: vec![0], in_sync: vec![0], ..Default::default() };
+    let before =
+        commit(&applied(image_with_table(), &[Record::of_version(13), Record::Partition(partition)]), head(1, 5));
+    let resumed = applied(before.clone(), &before.command_table("t", Command::Resume).unwrap());
+    let reported = [head(1, 5), head(1, 30), head(2, 5)].map(|head| table(&commit(&resumed, head)).guessed_rows());
+    assert_eq!(reported, [0, 30, 5]);
+    let covers = |now: &Image, earlier: &Image, guessed_rows| {
+        table(now).has_acknowledged_guess(&table(earlier), &Progress { rows: 30, guessed_rows, ..Progress::default() })
+    };
+    assert!(covers(&resumed, &before, 5));
+    assert!(!covers(&resumed, &before, 6) && !covers(&resumed, &resumed, 5) && !covers(&before, &before, 5));
+}
+
+#[test]
 fn only_the_check_of_the_files_ends_a_damage() {
     let report = |image: Image, report| {
         let records = image.report_table("t", 0, 0, report).unwrap();
