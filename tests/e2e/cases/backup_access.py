@@ -582,20 +582,85 @@ def a_recovery_keeps_no_revoked_wildcard_for_a_topic_without_acls(cx):
     assert len(of_eve) == 1 and " old " in of_eve[0], of_eve
 
 
-@breadth
-@case(fresh=True, only_chronik=True)
-def a_store_that_fails_to_show_the_last_users_stops_the_restore(cx):
-    start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
-    backups = Backups(cx, store := S3(cx))
+def revoked_in_a_journal_without_a_base(cx):
+    """Returns a journal that lacks the user `eve`, and a backup with her. The node is empty again."""
+    journal = Journal(cx, S3(cx))
+    Security(cx).attach(*journal.nodes, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    table = cx.broker.tables.pop("backup")
+    journal.start()
     commands.run(cx, "user", "add", "eve", stdin="dummy-password\n")
-    first = backups("create")["backup"]
+    backup = journal.backups("create")["backup"]
     commands.run(cx, "user", "delete", "eve", "--yes")
-    last = backups("create")["backup"]
+    cx.broker.stop()
+    journal.store.fail("forbidden", methods=("PUT",), path="/manifests/")
+    cx.broker.tables["backup"] = table
+    journal.start()
+    eventually(journal.keys, "the journal has an entry", timeout_s=90)
     destroy(cx, [cx.broker])
-    cx.broker.start()
-    store.fail("away", methods=("GET",), path=f"manifests/{last}")
-    assert backups.run("restore", "--backup", first, code=None).code != 0
+    journal.store.heal()
+    del cx.broker.tables["backup"]
+    return journal.start(), backup
+
+
+@case(fresh=True, only_chronik=True)
+def a_journal_without_a_base_shows_its_revocations(cx):
+    journal, backup = revoked_in_a_journal_without_a_base(cx)
+    error = " ".join(journal.backups.run("restore", "--backup", backup, code=REFUSED).error.split())
+    assert "the journal shows later revocations" in error, error
+    journal.backups.run("restore", code=None)
     assert "eve" not in commands.run(cx, "user", "list").out
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=700)
+def a_store_that_fails_to_show_the_last_users_stops_a_restore_without_consent(cx):
+    journal, backup = revoked_in_a_journal_without_a_base(cx)
+    journal.store.fail("throttled", methods=("GET",), path=journal.keys()[-1])
+    assert "--allow-wider-access" in journal.backups.run("restore", "--backup", backup, code=commands.UNREACHABLE, timeout_s=300).error
+    assert "eve" not in commands.run(cx, "user", "list").out
+    assert "cannot compare" in journal.backups.run("restore", "--backup", backup, "--allow-wider-access", timeout_s=300).error
+    assert "eve" in commands.run(cx, "user", "list").out
+
+
+@case(fresh=True, only_chronik=True)
+def a_repeated_restore_keeps_the_access_of_its_first_run(cx):
+    security = start_secured(cx, acl={"enabled": True})
+    security.add_user("eve")
+    for line in "topic create pay", "topic create news":
+        run_as(cx, security, ADMIN, line)
+    run_as(cx, security, ADMIN, "produce pay", stdin="record\n")
+    first = json.loads(run_as(cx, security, ADMIN, "backup create -o json").out)["backup"]
+    for line in "user delete eve --yes", "acl add --user bob --operation Read --topic *", "backup create news":
+        run_as(cx, security, ADMIN, line)
+    [chunk] = [path for path in (cx.directory / "store/backups/data").rglob("*") if path.is_file()]
+    intact = chunk.read_bytes()
+    for options, is_earlier in ("", False), (f"--backup {first} --allow-wider-access", True):
+        destroy(cx, security.nodes)
+        cx.broker.start()
+        chunk.write_bytes(bytes(len(intact)))
+        run_as(cx, security, ADMIN, f"backup restore {options}", code=None)
+        assert "pay" in run_as(cx, security, ADMIN, "topic list").out
+        chunk.write_bytes(intact)
+        error = run_as(cx, security, ADMIN, f"backup restore --backup {first}").error
+        equal("follows the later revocations" in error, not is_earlier)
+        equal("eve" in run_as(cx, security, ADMIN, "user list").out, is_earlier)
+        equal("bob" in run_as(cx, security, ADMIN, "acl list").out, not is_earlier)
+
+
+@case(fresh=True, only_chronik=True)
+def a_closed_cluster_gets_no_revoked_permission_of_an_open_one(cx):
+    security = start_secured(cx, acl={"enabled": True, "allow_everyone_if_no_acl_found": True})
+    for line in "topic create pay", "topic create news", "acl add --user eve --operation Read --topic pay", "backup create":
+        run_as(cx, security, ADMIN, line)
+    for line in "acl remove --user eve --yes", "backup create news":
+        run_as(cx, security, ADMIN, line)
+    for is_open in True, False:
+        destroy(cx, security.nodes)
+        cx.broker.tables["acl"]["allow_everyone_if_no_acl_found"] = is_open
+        cx.broker.start()
+        error = " ".join(run_as(cx, security, ADMIN, "backup restore", code=None).error.split())
+        equal(("admit principal `User:eve`" in error, "leaves out permissions" in error), (is_open, not is_open))
+        equal("eve" in run_as(cx, security, ADMIN, "acl list").out, is_open)
 
 
 @case(fresh=True, only_chronik=True)
@@ -627,7 +692,8 @@ def a_recovery_keeps_the_denials_of_a_deleted_topic_and_the_cluster_closed(cx):
     destroy(cx, security.nodes)
     cx.broker.tables["acl"]["allow_everyone_if_no_acl_found"] = True
     cx.broker.start()
-    assert "lets every user do so here" in refused(cx, security, "backup restore")
+    for line in "backup restore", "backup restore pay --include acls":
+        assert "lets every user do so here" in refused(cx, security, line)
     run_as(cx, security, ADMIN, "backup restore --allow-wider-access")
     assert any(" pay " in line and "deny" in line.lower() for line in run_as(cx, security, ADMIN, "acl list").out.splitlines())
 

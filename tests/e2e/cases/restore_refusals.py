@@ -200,7 +200,7 @@ def a_takeover_names_what_was_not_restored(cx):
     commands.run(cx, "acl", "add", "--user", "leaver", "--operation", "Read", "--topic", "hr")
     warning = journal.backups.run("take-over", "--yes", "-b", cx.bootstrap).error
     assert "lacks its table `kept`" in warning and "take-over" not in commands.run(cx, "cluster", "status", code=None).out, warning
-    assert "some ACLs of principal `User:leaver`" in warning, warning
+    assert "has permissions of principal `User:leaver`" in warning, warning
     point = re.search("later records of topic `pay`.*`(--until .*)`", warning)[1]
     journal.backups.run("restore", "pay", "--prefix", "later.", *point.split())
     equal(topic_values(cx, "later.pay"), ["paid", "later"])

@@ -3,15 +3,18 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use chronik_client::Cluster;
+use chronik_operations::acls::{known_acl, read_stored};
 use chronik_state::access::acl::{PatternType, Permission, Resource};
 use chronik_state::backup::exposure::AclMode;
-use chronik_state::backup::gains::Gains;
+use chronik_state::backup::gains::{Gains, shows_later};
 use chronik_tier::ErrorKind;
 use chronik_tier::backup::journal::Entry;
 use chronik_tier::backup::{Acl, BackupError, Contents, Repository, Summary};
 use chronik_units::text::{harmless, listed};
 
 use super::skipped::{has_skipped, lacks_skipped};
+use crate::access;
 use crate::catalogue::{Catalogue, id_at};
 use crate::chain::Chain;
 use crate::error::Error;
@@ -74,6 +77,7 @@ pub(super) fn parts(options: &RestoreOptions, summary: &Summary, contents: &Cont
 pub(super) async fn find(
     point: (&Summary, &Contents),
     (parts, kind): (Vec<Part>, Point),
+    options: &RestoreOptions,
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Vec<LastState>, Error> {
@@ -82,14 +86,15 @@ pub(super) async fn find(
     }
     let catalogue = Catalogue::load(repository).await?;
     let unreadable = catalogue.unreadable.iter().find(|(id, _)| *id > id_at(point.0.point_ms));
-    let mut doubt = unreadable.filter(|_| kind != Point::LastOfJournal).map(|(_, error)| error.to_string());
-    let entries = unless_lost(last_entries(&Chain::new(repository)).await, &mut doubt)?.unwrap_or_default();
+    let cause = unreadable.filter(|_| kind != Point::LastOfJournal).map(|(_, error)| error.to_string());
+    let mut doubt = Doubt { cause, options, observer };
+    let entries = doubt.unless_lost(last_entries(&Chain::new(repository)).await)?.unwrap_or_default();
     let mut states = Vec::new();
     for part in parts {
         let candidates = candidates(point.0, (part, kind), &catalogue, &entries);
         states.extend(last_of_clusters(point.1, part, candidates, repository, &mut doubt).await?);
     }
-    if let Some(doubt) = doubt.filter(|_| !(point.1.users.is_empty() && point.1.acls.is_empty())) {
+    if let Some(doubt) = doubt.cause.filter(|_| !(point.1.users.is_empty() && point.1.acls.is_empty())) {
         observer.remark(&harmless(&format!(
             "warning: the restore cannot compare its users and ACLs with the last saved ones: {doubt}. Repeat any revocation"
         )));
@@ -98,31 +103,36 @@ pub(super) async fn find(
 }
 
 impl LastState {
-    /// Returns the access that only the `point` gives.
-    pub(super) fn revoked(&self, point: &Contents) -> Gains {
-        let mut gains = Gains::default();
-        match self.part {
-            Part::Users => gains.add_users(&keys(&point.users), &keys(&self.contents.users)),
-            _ => gains.add_acls(&saved_in(point).acls, &saved_in(&self.contents).acls),
+    /// Returns whether an earlier run of the restore has taken this state instead of the `point`'s. A run creates its topics afterwards.
+    pub(super) async fn is_restored(&self, point: &Contents, cluster: &Cluster, mode: AclMode) -> Result<bool, Error> {
+        if self.part == Part::Users {
+            let live = match access::read_users(cluster).await {
+                // Such a user cannot have restored any.
+                Err(Error::Cluster(error)) if error.is_denied() => return Ok(false),
+                live => live?,
+            };
+            let [live, earlier, later] = [&live, &point.users, &self.contents.users]
+                .map(|users| BTreeSet::from_iter(users.iter().map(|it| (&it.user, &it.stored_key))));
+            return Ok(shows_later(&live, &earlier, &later));
         }
-        gains
+        if mode == AclMode::Disabled {
+            return Ok(false);
+        }
+        let later = [self.contents.acls.clone(), acls_of_deleted_topics(point, &self.contents, mode)].concat();
+        let [live, earlier, later] = [&read_stored(cluster).await?.0, &point.acls, &later]
+            .map(|acls| BTreeSet::from_iter(acls.iter().filter_map(known_acl)));
+        Ok(shows_later(&live, &earlier, &later))
     }
 
-    /// Replaces the part in `point`. Unlike records, access need not agree with the transactions of an exact point.
-    pub(super) fn replace(&self, point: &mut Contents, observer: &dyn Observer) {
-        let (gains, later) = (self.revoked(point), &self.contents);
+    /// Replaces the part in `point`, for a cluster of this `mode`. Unlike records, access need not agree with the transactions of an exact point.
+    pub(super) fn replace(&self, point: &mut Contents, mode: AclMode, observer: &dyn Observer) {
+        let (mut gains, later) = (Gains::default(), &self.contents);
         if self.part == Part::Users {
+            gains.add_users(&keys(&point.users), &keys(&later.users));
             point.users.clone_from(&later.users);
         } else {
-            let kept = acls_of_deleted_topics(point, later);
-            if !kept.is_empty() {
-                let topics = Vec::from_iter(BTreeSet::from_iter(kept.iter().map(|acl| acl.resource_name.as_str())));
-                observer.remark(&harmless(&format!(
-                    "note: {} lacks {} and ACLs that kept readers from there, so these stay",
-                    self.source,
-                    listed("topic", &topics)
-                )));
-            }
+            let (before, kept) = (saved_in(point).acls, acls_of_deleted_topics(point, later, mode));
+            self.name_kept(&kept, observer);
             if !self.has_users && !point.users.is_empty() {
                 observer.remark(&harmless(&format!(
                     "warning: the ACLs are those of {}, which has skipped the users, so a password that was replaced or \
@@ -132,6 +142,7 @@ impl LastState {
             }
             point.acls = [later.acls.clone(), kept].concat();
             point.acl_mode = point.acl_mode.max(later.acl_mode);
+            gains.add_acls(&before, &saved_in(point).acls);
         }
         if !gains.is_empty() {
             let (source, gains) = (&self.source, describe(&gains));
@@ -140,15 +151,34 @@ impl LastState {
             )));
         }
     }
+
+    fn name_kept(&self, kept: &[Acl], observer: &dyn Observer) {
+        let topics = Vec::from_iter(BTreeSet::from_iter(kept.iter().map(|acl| acl.resource_name.as_str())));
+        let allowing = kept.iter().filter(|acl| acl.permission_type == Permission::Allow.code());
+        let allowed = Vec::from_iter(BTreeSet::from_iter(allowing.map(|acl| acl.principal.as_str())));
+        let stay = format!(
+            "{} lacks {} and ACLs that kept readers from there, so these stay",
+            self.source,
+            listed("topic", &topics)
+        );
+        if !allowed.is_empty() {
+            let allowed = listed("principal", &allowed);
+            observer.remark(&harmless(&format!("warning: {stay}. They admit {allowed}: repeat any revocation")));
+        } else if !kept.is_empty() {
+            observer.remark(&harmless(&format!("note: {stay}")));
+        }
+    }
 }
 
-/// A topic that was deleted with its ACLs gets its denials back, and all of them if it could be open otherwise. They return for its name alone.
-fn acls_of_deleted_topics(point: &Contents, later: &Contents) -> Vec<Acl> {
+/// A topic that was deleted with its ACLs gets its denials back, and all of them if it could be open otherwise, there and in a cluster of this `mode`.
+/// They return for its name alone.
+fn acls_of_deleted_topics(point: &Contents, later: &Contents, mode: AclMode) -> Vec<Acl> {
     let (own, last) = (saved_in(point).acls, &saved_in(later).acls);
     let present = BTreeSet::from_iter(later.topics.iter().map(|topic| &topic.id));
     let deleted = point.topics.iter().filter(|topic| !present.contains(&topic.id)).map(|topic| &topic.name);
     let narrowed = deleted.flat_map(|name| {
-        let is_open = later.acl_mode != AclMode::Closed && last.of_resource(Resource::Topic(name)).next().is_none();
+        let is_open =
+            later.acl_mode.max(mode) != AclMode::Closed && last.of_resource(Resource::Topic(name)).next().is_none();
         let gone = own.of_resource(Resource::Topic(name)).filter(|acl| !last.contains(acl));
         gone.filter(move |acl| is_open || acl.permission == Permission::Deny).map(|acl| Acl {
             resource_type: acl.resource_type.code(),
@@ -218,7 +248,7 @@ async fn last_of_clusters(
     part: Part,
     candidates: Vec<Candidate>,
     repository: &Repository,
-    doubt: &mut Option<String>,
+    doubt: &mut Doubt<'_>,
 ) -> Result<Vec<LastState>, Error> {
     let (chain, mut found, mut newest) = (Chain::new(repository), BTreeSet::new(), Vec::new());
     for Candidate { cluster_id, source, standing, has_users, is_related, .. } in candidates {
@@ -232,7 +262,7 @@ async fn last_of_clusters(
             }
             Source::Journal(number) => ("the journal".to_owned(), chain.contents_at(number).await),
         };
-        if let Some(contents) = unless_lost(read, doubt)? {
+        if let Some(contents) = doubt.unless_lost(read)? {
             newest.push((LastState { part, source, contents, standing, has_users }, is_related));
             found.insert(key);
         }
@@ -249,18 +279,37 @@ async fn last_of_clusters(
     Ok(states)
 }
 
-/// A damaged state gives way to the one before it, because an earlier point is the way out of such damage. Its error is the `doubt`.
-fn unless_lost<T>(read: Result<T, Error>, doubt: &mut Option<String>) -> Result<Option<T>, Error> {
-    match read {
-        Ok(read) => Ok(Some(read)),
-        Err(Error::Repository(BackupError::Store(error)))
-            if error.kind == ErrorKind::Unavailable && !error.is_archived() =>
-        {
-            Err(error.into())
-        }
-        Err(error) => {
-            *doubt = Some(error.to_string());
-            Ok(None)
+/// The reason why a later state may be unknown.
+struct Doubt<'a> {
+    cause: Option<String>,
+    options: &'a RestoreOptions,
+    observer: &'a dyn Observer,
+}
+
+impl Doubt<'_> {
+    /// A damaged state gives way to the one before it, because an earlier point is the way out of such damage.
+    /// One that the store fails to show does so only with consent.
+    fn unless_lost<T>(&mut self, read: Result<T, Error>) -> Result<Option<T>, Error> {
+        // An automatic restore waits for the store.
+        let is_by_hand = self.options.automatic_number.is_none();
+        let has_consent = is_by_hand && self.options.allow_wider_access;
+        match read {
+            Ok(read) => Ok(Some(read)),
+            Err(Error::Repository(BackupError::Store(error)))
+                if error.kind == ErrorKind::Unavailable && !error.is_archived() && !has_consent =>
+            {
+                if is_by_hand {
+                    self.observer.remark(
+                        "note: the restore needs the last saved users and ACLs to find revocations. If the store keeps \
+                         failing to show them, add --allow-wider-access",
+                    );
+                }
+                Err(error.into())
+            }
+            Err(error) => {
+                self.cause = Some(error.to_string());
+                Ok(None)
+            }
         }
     }
 }
@@ -270,14 +319,18 @@ fn unless_lost<T>(read: Result<T, Error>, doubt: &mut Option<String>) -> Result<
 /// A later entry has no base yet. One of another cluster is a seal, or may be from before that cluster's restore.
 async fn last_entries(chain: &Chain<'_>) -> Result<Vec<Entry>, Error> {
     let mut last = chain.last_readable().await?.1.entry;
-    let Some(number) = last.head.newest_number else { return Ok(Vec::new()) };
-    let newest = chain.read(number).await?.entry;
-    while last.head.is_seal() {
+    let newest = match last.head.newest_number {
+        Some(number) => Some(chain.read(number).await?.entry),
+        None => None,
+    };
+    while last.head.is_seal() && last.head.number > 0 {
         let Some(stored) = chain.try_read(last.head.number - 1).await? else { break };
         last = stored.entry;
     }
-    let is_later = last.head.number > number && !last.head.is_seal() && last.head.cluster_id == newest.head.cluster_id;
-    Ok(Vec::from_iter(is_later.then_some(last).into_iter().chain([newest])))
+    let follows = |it: &Entry| last.head.number > it.head.number && last.head.cluster_id == it.head.cluster_id;
+    // Entry 0 stands for an empty journal.
+    let is_later = last.head.number > 0 && !last.head.is_seal() && newest.as_ref().is_none_or(follows);
+    Ok(Vec::from_iter(is_later.then_some(last).into_iter().chain(newest)))
 }
 
 fn origins(contents: &Contents) -> BTreeSet<String> {

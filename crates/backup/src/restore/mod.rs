@@ -47,7 +47,7 @@ use chronik_tier::backup::{Contents, Manifest, Repository, Settings, Topic};
 use chronik_units::text::harmless;
 use chronik_units::time::rfc3339;
 
-use self::last_state::{LastState, Point, Standing};
+use self::last_state::{Point, Standing};
 use super::budget::Budget;
 use super::lease::until_interrupted;
 use super::options::{Part, RestoreOptions};
@@ -91,16 +91,21 @@ pub async fn run(
         Some(_) => Point::OfJournal(tail.number),
         None => Point::Backup,
     };
-    let mut last_states =
-        Box::pin(last_state::find((&summary, &contents), (access, point), repository, observer)).await?;
+    let found =
+        Box::pin(last_state::find((&summary, &contents), (access, point), options, repository, observer)).await?;
     let is_continued = Box::pin(topics::have_begun(cluster, &contents.topics)).await?;
-    // The first run may have wanted the last point, which is an earlier one by now.
-    let may_have_followed = is_continued && options.is_whole() && !options.allow_wider_access;
-    let is_followed = |last: &mut LastState| {
-        last.standing == Standing::Own && (wants_last || (may_have_followed && !last.revoked(&contents).is_empty()))
-    };
-    for last in Vec::from_iter(last_states.extract_if(.., is_followed)) {
-        last.replace(&mut contents, observer);
+    let (mut last_states, mode) = (Vec::new(), live.protection.mode);
+    for last in found {
+        // The first run may have wanted the last point, which is an earlier one by now.
+        let is_restored = async || last.is_restored(&contents, cluster, mode).await;
+        let is_followed = last.standing == Standing::Own
+            && (wants_last
+                || (is_continued && options.is_whole() && Box::pin(patiently(cluster, is_restored)).await?));
+        if !is_followed {
+            last_states.push(last);
+            continue;
+        }
+        last.replace(&mut contents, mode, observer);
         if last.part == Part::Acls {
             saved = saved_in(&contents);
         }

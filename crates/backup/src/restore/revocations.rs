@@ -43,10 +43,10 @@ impl Restore<'_> {
         for last in last_states {
             self.check_last_state(last).await?;
         }
+        if self.maker != Maker::ThisCluster && self.options.restores(Part::Acls) {
+            self.check_cluster_resource()?;
+        }
         if self.options.is_whole() {
-            if self.maker != Maker::ThisCluster && self.options.restores(Part::Acls) {
-                self.check_cluster_resource()?;
-            }
             Box::pin(self.check_remains()).await?;
         }
         Ok(())

@@ -93,6 +93,11 @@ impl Gains {
     }
 }
 
+/// Returns whether `live` has what only `later` has, and lacks what only `earlier` has. Equal states give no such sign.
+pub fn shows_later<T: Ord>(live: &BTreeSet<T>, earlier: &BTreeSet<T>, later: &BTreeSet<T>) -> bool {
+    earlier != later && earlier.symmetric_difference(later).all(|it| live.contains(it) == later.contains(it))
+}
+
 /// Returns whether a saved password would get all rights that it did not have. Backups and nodes of earlier versions do not tell.
 pub fn becomes_super_user(was_super_user: Option<bool>, is_super_user: Option<bool>) -> bool {
     was_super_user == Some(false) && is_super_user == Some(true)
