@@ -415,9 +415,9 @@ def a_node_keeps_the_records_of_archived_parts(cx):
     expire(topic)
 
 
-def follower_left_behind(cx):
+def follower_left_behind(cx, store=Directory):
     """Node 3 is down, and has records that its leader has deleted."""
-    cluster, topic = replicated(cx, Directory(cx), 3, [1, 2, 3])
+    cluster, topic = replicated(cx, store(cx), 3, [1, 2, 3])
     cluster[3].stop()
     topic.write(3 * SEGMENT)
     topic.alter(KEEPS_NOTHING)
@@ -482,6 +482,23 @@ def a_node_checks_the_log_of_a_replica_that_was_moved_away_before_it_deletes_it(
     cluster[3].start()
     eventually(lambda: parts_with(topic, 150), "the node uploads the lost part", timeout_s=90)
     eventually(lambda: not path.exists(), "it deletes its old log", timeout_s=90)
+    topic.check()
+
+
+@breadth
+@cluster_case
+def an_old_log_uploads_its_later_segments_while_the_store_refuses_one(cx):
+    cluster, topic = follower_left_behind(cx, S3)
+    commands.run(cx, "cluster", "move", "-t", topic.name, "-p", 0, "--to", "1,2", "--yes")
+    refused, later = object_with(topic.store, 50), object_with(topic.store, 250)
+    topic.store.delete(refused), topic.store.delete(later)
+    topic.store.fail("forbidden", methods=("PUT",), path=refused.rsplit("/", 1)[0])
+    [path] = [path for path in cluster[3].data_dir.glob("topics/*/0/*.log") if value(50) in path.read_bytes()]
+    cluster[3].start()
+    eventually(lambda: parts_with(topic, 250), "the node uploads the later part", timeout_s=90)
+    assert path.exists() and not parts_with(topic, 50)
+    topic.store.heal()
+    eventually(lambda: not path.exists(), "it deletes its old log", timeout_s=260)
     topic.check()
 
 

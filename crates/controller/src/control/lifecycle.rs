@@ -389,6 +389,10 @@ pub(super) async fn propose_in_sync(control: Rc<Control>) {
         let sent: Vec<_> = sent.map(|((id, proposal), _)| message(*id, proposal)).collect();
         FutureExt::boxed_local(async move {
             let answers = if sent.is_empty() { None } else { ask_for_in_sync(control, sent).await };
+            // Under load a leader repeats a refused proposal at once.
+            if answers.as_ref().is_some_and(|answers| answers.iter().all(|answer| *answer == Altered::Refused)) {
+                sleep(PAUSE).await;
+            }
             let mut answers = answers.into_iter().flatten();
             // A leader that still drains proposes again at the next confirmation of a follower.
             let outcome = |is_sent| if is_sent { answers.next().and_then(heard) } else { Some(Outcome::Refused) };

@@ -373,7 +373,7 @@ async fn fence(control: &Control, id: BrokerId, epoch: i64) -> bool {
 /// Leaders ask for other in-sync sets.
 pub(super) async fn alter_partitions(control: &Control, request: AlterPartitionsRequest) -> AlterPartitionsResponse {
     let refuse = |refusal: Refusal| AlterPartitionsResponse { refusal: refusal.into(), outcomes: Vec::new() };
-    let Some(proposals) = request.proposals.iter().map(proposal).collect::<Option<Vec<_>>>() else {
+    let Some(mut proposals) = request.proposals.iter().map(proposal).collect::<Option<Vec<_>>>() else {
         return refuse(Refusal::StaleBrokerEpoch);
     };
     // A broker whose disk hangs has given its leaderships away; in an in-sync set it could get them back.
@@ -385,9 +385,12 @@ pub(super) async fn alter_partitions(control: &Control, request: AlterPartitions
     };
     let last_copies = known_last_copies(control);
     let decided = control.metadata.submit(&control.reactor, |controller| {
-        for ((topic, index, proposal), is_refused) in proposals.iter().zip(&mut refused) {
+        for ((topic, index, proposal), is_refused) in proposals.iter_mut().zip(&mut refused) {
             let log = LogId { topic: *topic, partition: *index };
-            *is_refused |= controller.image().proposal_deletes_last_copy(log, proposal, last_copies.as_ref());
+            match controller.image().proposal_that_keeps_last_copies(log, proposal.clone(), last_copies.as_ref()) {
+                Some(allowed) => *proposal = allowed,
+                None => *is_refused = true,
+            }
             // After a refusal the leader stops waiting for the proposed set, which an earlier copy of this proposal may have made the agreed one.
             let is_current = |held: &Partition| held.partition_epoch == proposal.partition_epoch;
             *is_refused &= controller.image().partition(*topic, *index).is_some_and(is_current);
@@ -409,7 +412,7 @@ pub(super) async fn alter_partitions(control: &Control, request: AlterPartitions
 }
 
 /// A new metadata leader knows them once every running node has reported.
-fn known_last_copies(control: &Control) -> Option<LastCopies> {
+pub(super) fn known_last_copies(control: &Control) -> Option<LastCopies> {
     control.cluster.reported_damage().ok().map(|_| control.metadata.last_copies())
 }
 

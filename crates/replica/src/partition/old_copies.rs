@@ -1,6 +1,7 @@
 //! The logs of tiered partitions that are no replica any more, and stay until the store has shown their records (ADR 0127).
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use chronik_runtime::stores::StoreIndex;
 use chronik_state::ids::LogId;
@@ -22,8 +23,10 @@ pub(crate) struct OldCopies {
 impl OldCopies {
     /// Asks for the check of a copy.
     pub(crate) fn add(&self, copy: OldCopy) {
-        self.copies.lock().entry(copy).or_insert(false);
-        self.has_unchecked.notify_one();
+        if let Entry::Vacant(entry) = self.copies.lock().entry(copy) {
+            entry.insert(false);
+            self.has_unchecked.notify_one();
+        }
     }
 
     pub(crate) fn contains(&self, copy: OldCopy) -> bool {

@@ -192,17 +192,17 @@ pub(super) async fn of_old_copy(
     partition: &Arc<Partition>,
     tiered: &Arc<Tiered>,
 ) -> Result<Option<Loss>, TierError> {
+    let mut first = None;
     for wanted in partition.with_local(|local| tiered.log.checks_before_restart(local)) {
         let check = Check { partition: Arc::clone(partition), tiered: Arc::clone(tiered), wanted };
-        let finding = check.run(worker).await;
-        if check.is_live(worker)
-            && let Finding::Lost(lost) = finding?
-            && check.last_copy_from(&lost).is_some()
-        {
-            return Ok(Some(lost));
+        match check.run(worker).await {
+            _ if !check.is_live(worker) => {}
+            Ok(Finding::Lost(lost)) if check.last_copy_from(&lost).is_some() => first = first.or(Some(lost)),
+            Ok(_) => {}
+            Err(error) => return first.map(Some).ok_or(error),
         }
     }
-    Ok(None)
+    Ok(first)
 }
 
 fn next_check(worker: &Worker, log: LogId) -> Option<Check> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_state::metadata::configs::TopicSettings;
-use chronik_state::tier::RECHECK_MS;
+use chronik_state::tier::recheck_ms;
 use chronik_tier::segment::TierError;
 use tokio::time::sleep;
 use tracing::debug;
@@ -21,6 +21,7 @@ use crate::tier_cache::Tiered;
 pub(super) async fn run(worker: Rc<Worker>) {
     let copies = &worker.manager.partitions.old_copies;
     worker.manager.metadata.until_current().await;
+    let mut failures = 0;
     loop {
         let mut kept = None;
         for copy in copies.unchecked() {
@@ -32,9 +33,9 @@ pub(super) async fn run(worker: Rc<Worker>) {
             }
         }
         worker.tier.board.note(ROOT, TierWork::Read, kept.as_ref());
-        match copies.unchecked().is_empty() {
-            true => copies.has_unchecked.notified().await,
-            false => sleep(Duration::from_millis(RECHECK_MS as u64)).await,
+        tokio::select! {
+            () = copies.has_unchecked.notified() => failures = 0,
+            () = sleep(Duration::from_millis(recheck_ms(failures) as u64)), if !copies.unchecked().is_empty() => failures += 1,
         }
     }
 }

@@ -111,8 +111,8 @@ impl Conditions {
         for (&(log, id), &from) in &self.last_copies {
             let Some(partition) = image.partition(log.topic, log.partition) else { continue };
             // A stopped node may have been the only one to know of the loss.
-            let is_kept = from != KEEPS_NOTHING
-                && image.tier().log(log).is_none_or(|tiered| tiered.start_offset() <= from.max(0));
+            let is_deleted = image.tier().log(log).is_some_and(|tiered| from < tiered.start_offset());
+            let is_kept = from == MAY_KEEP_ANY || (from != KEEPS_NOTHING && !is_deleted);
             if runs(id) || (is_kept && has_directory(id) && partition.replicas.contains(&id)) {
                 // Also a replica in sync may keep more than its leader, as while the store refuses it.
                 // If only a stopped node has reported, the loss may have ended, and no other will report it.

@@ -12,6 +12,7 @@ use crate::metadata::alter_partition::alter;
 use crate::metadata::elect::Edit;
 use crate::metadata::fitness::LastCopies;
 use crate::metadata::offline::{ReplicaChange, ReplicaEvent};
+use crate::metadata::quorum::VoterChange;
 use crate::metadata::{Controller, Decision, Image, Partition};
 use crate::partition::leader::Proposal;
 
@@ -58,25 +59,31 @@ impl Image {
         partition.removing().iter().any(|id| self.broker(*id).is_some_and(|node| node.raft_id().is_some()))
     }
 
-    /// Returns whether the end of a partition's move would delete one of the `last_copies`.
-    pub fn move_deletes_last_copy(&self, log: LogId, last_copies: &LastCopies) -> bool {
-        let deleted =
-            |partition: &Partition| partition.dropped_last_copy(log, &Vec::from_iter(partition.target()), last_copies);
+    /// Returns whether the end of a partition's move would delete one of the `last_copies`. While they are unknown, any tiered partition may have one.
+    pub fn move_deletes_last_copy(&self, log: LogId, last_copies: Option<&LastCopies>) -> bool {
+        let Some(copies) = last_copies else { return self.tier().log(log).is_some() };
+        let deleted = |it: &Partition| it.dropped_last_copy(log, &Vec::from_iter(it.target()), copies);
         self.partition(log.topic, log.partition).and_then(deleted).is_some()
     }
 
-    /// Returns whether a proposal of the leader would end such a move. While the `last_copies` are unknown, any tiered partition may have one.
-    pub fn proposal_deletes_last_copy(
+    /// Returns as much of a leader's proposal as ends no such move. A slow follower can leave while the voters stay, which holds the move.
+    pub fn proposal_that_keeps_last_copies(
         &self,
         log: LogId,
-        proposal: &Proposal,
+        proposal: Proposal,
         last_copies: Option<&LastCopies>,
-    ) -> bool {
-        // A leader that recovers has to propose before it serves.
-        let partition = self.partition(log.topic, log.partition).filter(|it| it.moving.is_some() && !it.recovering);
-        let ends_move = |it: &Partition| alter(self, it, it.leader, proposal).is_ok_and(|after| after.moving.is_none());
-        partition.is_some_and(ends_move)
-            && last_copies.map_or(self.tier().log(log).is_some(), |copies| self.move_deletes_last_copy(log, copies))
+    ) -> Option<Proposal> {
+        let moving = self.partition(log.topic, log.partition).filter(|it| it.moving.is_some());
+        let Some(partition) = moving.filter(|_| self.move_deletes_last_copy(log, last_copies)) else {
+            return Some(proposal);
+        };
+        let ends_move =
+            |it: &Proposal| alter(self, partition, partition.leader, it).is_ok_and(|it| it.moving.is_none());
+        if !ends_move(&proposal) {
+            return Some(proposal);
+        }
+        let shrinks = proposal.in_sync.len() < partition.in_sync.len();
+        Some(Proposal { voters: VoterChange::Keep, ..proposal }).filter(|kept| shrinks && !ends_move(kept))
     }
 
     /// Returns each report that would end a move now. The time grows with all partitions.

@@ -95,6 +95,11 @@ impl Image {
     }
 }
 
+/// Returns the pause before the next check of a loss.
+pub fn recheck_ms(failed_uploads: u32) -> i64 {
+    RECHECK_MS << failed_uploads.min(DOUBLINGS_MAX)
+}
+
 /// The segments of one partition that a replica has to look for.
 #[derive(Debug, Default)]
 pub struct PendingChecks {
@@ -185,7 +190,7 @@ impl PendingChecks {
 
     /// Returns the offset that the replica reports during a loss. Until it has checked its other segments, it may keep any.
     pub fn report(&self) -> Option<Offset> {
-        let is_checking = self.suspects.values().any(|suspect| suspect.missed_offset.is_none());
+        let is_checking = self.suspects.values().any(|suspect| suspect.retry_ms.is_none());
         let kept = if is_checking { MAY_KEEP_ANY } else { self.last_copy_from().unwrap_or(KEEPS_NOTHING) };
         self.has_loss().then_some(kept)
     }
@@ -277,8 +282,8 @@ impl PendingChecks {
     ) {
         self.suspect_others(check, log, local);
         let suspect = self.suspects.entry(check.segment.end_offset).or_default();
-        let retry_ms = Some(now_ms + (RECHECK_MS << suspect.failed_uploads));
-        let failed_uploads = if check.is_local { DOUBLINGS_MAX.min(suspect.failed_uploads + 1) } else { 0 };
+        let retry_ms = Some(now_ms + recheck_ms(suspect.failed_uploads));
+        let failed_uploads = if check.is_local { suspect.failed_uploads + 1 } else { 0 };
         let last_copy_from = log.last_copy_from(&check.segment, lost, local);
         *suspect = Suspect { missed_offset: Some(offset), retry_ms, failed_uploads, last_copy_from };
     }
@@ -287,7 +292,7 @@ impl PendingChecks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::partition::epochs::LeaderEpochs;
+    use crate::partition::epochs::{EpochStart, LeaderEpochs};
 
     fn segment(base: Offset) -> TieredSegment {
         TieredSegment { id: SegmentId::new(base, 0, 1), end_offset: base + 10, ..Default::default() }
@@ -301,6 +306,21 @@ mod tests {
 
     fn local(epochs: &LeaderEpochs) -> LocalLog<'_> {
         LocalLog { start_offset: 25, end_offset: 60, high_watermark: 60, epochs }
+    }
+
+    #[test]
+    fn the_note_of_a_segment_is_no_check_of_it() {
+        let (mut log, mut epochs, mut pending) = <(TieredLog, LeaderEpochs, PendingChecks)>::default();
+        epochs.assign(0, 0);
+        (0..6).for_each(|number| log.push(segment(number * 10), &[EpochStart { epoch: 0, start_offset: 0 }]));
+        (0..6).for_each(|number| pending.suspect(&segment(number * 10), number * 10));
+        let check = pending.next(&log, local(&epochs), 0).unwrap();
+        pending.on_loss(&check, 0, &(0..10), &log, local(&epochs), 0);
+        assert_eq!(pending.report(), Some(MAY_KEEP_ANY));
+        while let Some(check) = pending.next(&log, local(&epochs), 0) {
+            pending.on_loss(&check, check.offset, &(check.offset..check.segment.end_offset), &log, local(&epochs), 0);
+        }
+        assert_eq!(pending.report(), Some(25));
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! Changes that are called off, and directories that are given up.
 
-use chronik_state::metadata::fitness::{Conditions, DamagedReplicas, KEEPS_NOTHING, LastCopies};
+use chronik_state::metadata::elect::Edit;
+use chronik_state::metadata::fitness::{Conditions, DamagedReplicas, KEEPS_NOTHING, LastCopies, MAY_KEEP_ANY};
 use chronik_state::metadata::members::{Command, LogEnds, RefusalKind};
 use chronik_state::metadata::offline::{ReplicaChange, ReplicaEvent};
-use chronik_state::metadata::quorum::VoterChange;
+use chronik_state::metadata::quorum::{Quorum, VoterChange, Voters};
 use chronik_state::metadata::record::{NO_LEADER, Record};
-use chronik_state::metadata::{Controller, Reassignment};
+use chronik_state::metadata::{Controller, Partition, Reassignment};
 use chronik_state::partition::leader::Proposal;
+use chronik_state::tier::{Root, SegmentId, TierRecord, TieredSegment};
 
 use crate::cluster::{Cluster, RESTORE_COPIES_MS, remove};
 
@@ -179,7 +181,9 @@ fn a_move_waits_while_its_end_and_its_cancellation_may_delete_a_last_copy() {
         in_sync: Vec::from_iter(members.iter().map(|id| (*id, image.broker(*id).unwrap().epoch))),
         voters: VoterChange::Keep,
     };
-    let is_held = |members: &[i32], copies| image.proposal_deletes_last_copy(log, &proposal(members), Some(&copies));
+    let is_held = |members: &[i32], copies| {
+        image.proposal_that_keeps_last_copies(log, proposal(members), Some(&copies)).is_none()
+    };
     assert!(!is_held(&[leader, second, spare], conditions.last_copies(&image)));
     for (reporter, is_moving) in [(leader, true), (spare, false)] {
         conditions.note_last_copies(reporter, [(log, KEEPS_NOTHING)].into_iter());
@@ -189,6 +193,58 @@ fn a_move_waits_while_its_end_and_its_cancellation_may_delete_a_last_copy() {
         cluster.step();
         assert_eq!(cluster.image().partitions().next().unwrap().1.replicas.contains(&spare), is_moving);
     }
+}
+
+#[test]
+fn a_held_move_lets_a_follower_leave_and_survives_an_unclean_election() {
+    let mut cluster = Cluster::new(4, 0);
+    cluster.create(1, 3, |_| 1);
+    let (log, held) = cluster.image().partitions().next().map(|(log, held)| (log, held.clone())).unwrap();
+    let [leader, second, third] = held.replicas[..] else { panic!("three replicas") };
+    let (spare, copies) = (10 - leader - second - third, LastCopies::from([((log, third), 10)]));
+    let mut edit = Edit::of(&held);
+    edit.reassign(&[leader, second, spare]);
+    let moving = edit.finish().unwrap();
+    let allowed = |partition: Partition, voters| {
+        let mut controller = Controller::new(Default::default(), cluster.image().clone());
+        controller.apply(&Record::PartitionChange(held.change_to(&partition, log.topic, log.partition)));
+        let in_sync = Vec::from([leader, second, spare].map(|id| (id, cluster.image().broker(id).unwrap().epoch)));
+        let Partition { leader_epoch, partition_epoch, .. } = partition;
+        let proposal = Proposal { leader_epoch, partition_epoch, in_sync, voters };
+        controller.image().proposal_that_keeps_last_copies(log, proposal, Some(&copies)).map(|it| it.voters)
+    };
+    let (members, leader_epoch) = (held.replicas.to_vec(), moving.leader_epoch);
+    let voters = Voters { members, reports_needed: 2, leader_epoch, crashed: Vec::new(), successor: None };
+    let quorum = Quorum { is_wanted: true, is_default: false, voters: Some(voters.into()) };
+    let with_voters = |in_sync: &[i32]| Partition { in_sync: in_sync.into(), quorum: quorum.clone(), ..moving.clone() };
+    assert_eq!(allowed(with_voters(&[leader, second, third, spare]), VoterChange::Clear), Some(VoterChange::Keep));
+    assert_eq!(allowed(with_voters(&[leader, second, spare]), VoterChange::Clear), None);
+    let recovering =
+        Partition { in_sync: [leader].into(), recovering: true, quorum: Quorum::default(), ..moving.clone() };
+    assert_eq!(allowed(recovering, VoterChange::Keep), None);
+}
+
+#[test]
+fn a_replica_that_stops_during_its_check_counts_whatever_retention_has_deleted() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.create(1, 3, |_| 1);
+    cluster.kill(3);
+    let log = cluster.image().partitions().next().unwrap().0;
+    let mut controller = Controller::new(Default::default(), cluster.image().clone());
+    let segment = TieredSegment { id: SegmentId::new(5, 0, 1), end_offset: 15, ..Default::default() };
+    let records = [
+        TierRecord::Root(Root::default()),
+        TierRecord::Topic { topic: log.topic, generation: 1 },
+        TierRecord::Segment { log, segment, epochs: Vec::new() },
+        TierRecord::Start { log, offset: 7 },
+    ];
+    records.into_iter().for_each(|record| controller.apply(&Record::Tier(record)));
+    let counts = |from| {
+        let mut conditions = Conditions::default();
+        conditions.note_last_copies(3, [(log, from)].into_iter());
+        conditions.last_copies(controller.image()).contains_key(&(log, 3))
+    };
+    assert_eq!([MAY_KEEP_ANY, 6, 7, KEEPS_NOTHING].map(counts), [true, false, true, false]);
 }
 
 #[test]

@@ -14,6 +14,7 @@ use tracing::{debug, info, warn};
 
 use super::sizes;
 use crate::control::Control;
+use crate::control::metadata_leader::known_last_copies;
 use crate::metadata::SubmitError;
 
 const STEP_EVERY: Duration = Duration::from_millis(100);
@@ -47,8 +48,8 @@ pub(in crate::control) async fn run(control: Rc<Control>) {
 }
 
 async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
-    let (mut verified, last_copies) = (control.members.verifications.take(), control.metadata.last_copies());
-    verified.retain(|report| !image.move_deletes_last_copy(report.log, &last_copies));
+    let (mut verified, last_copies) = (control.members.verifications.take(), known_last_copies(control));
+    verified.retain(|report| !image.move_deletes_last_copy(report.log, last_copies.as_ref()));
     if !verified.is_empty() {
         let end = |controller: &Controller| controller.end_verified_moves(verified.iter().copied());
         control.metadata.submit_planned(&control.reactor, end).await?;
@@ -68,7 +69,7 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
     let has_leftovers = image.move_origins().next().is_some() || image.rebalance() != RebalanceRecord::default();
     if !image.has_member_changes()
         && !has_leftovers
-        && last_copies.is_empty()
+        && last_copies.is_none_or(|copies| copies.is_empty())
         && image.brokers().all(|broker| !broker.fenced)
     {
         return Ok(());

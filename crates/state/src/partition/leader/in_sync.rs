@@ -116,8 +116,13 @@ impl Leader {
             Outcome::Outdated if upheld(Rule::OutdatedStaysPending) => pending.waits_for_metadata = true,
             Outcome::Refused if !upheld(Rule::RefusedIsGivenUp) => pending.waits_for_metadata = true,
             Outcome::Outdated | Outcome::Refused => {
+                let proposed = pending.in_sync.len();
                 self.pending = None;
                 self.advance(now_ms, &mut effects);
+                // The next confirmation repeats a refused proposal, so a tick may never find the leader without one.
+                if proposed >= self.in_sync().count() {
+                    self.consider_shrinking(now_ms, &mut effects);
+                }
             }
         }
         effects

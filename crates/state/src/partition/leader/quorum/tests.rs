@@ -7,7 +7,7 @@ use crate::ids::LeaderEpoch;
 use crate::metadata::alter_partition::alter_with;
 use crate::metadata::elect::Edit;
 use crate::partition::epochs::LeaderEpochs;
-use crate::partition::leader::{AgreedPartition, Confirmation, Election, Proof, Proposal, Rules, Standing};
+use crate::partition::leader::{AgreedPartition, Confirmation, Election, Outcome, Proof, Proposal, Rules, Standing};
 use crate::partition::stream::{Ack, Replicate};
 use crate::rule::without;
 
@@ -283,6 +283,17 @@ fn another_replica_leads_when_it_has_the_committed_records() {
     needs(Rule::SuccessorsWaitForAllRecords, || asked().partition.leader, 1, 3);
     assert_eq!(asked().confirm(3, 20).agree().partition.leader, 3);
     assert_eq!(asked().fence(3).agree().partition.leader, 1, "the successor has failed");
+}
+
+#[test]
+fn a_slow_follower_leaves_while_another_may_not_join() {
+    let mut led = Led::elect(Partition { quorum: Quorum::default(), ..partition(&[1, 2], None) }, 10);
+    led.confirm(2, 10).confirm(3, 10).append(20);
+    let late_ms = i64::from(RULES.lag_max_ms) + 1;
+    let members = |proposal: Option<Proposal>| proposal.map(|it| Vec::from_iter(it.in_sync.iter().map(|(id, _)| *id)));
+    assert_eq!(members(led.tick(late_ms).proposal.take()), Some(ALL.to_vec()));
+    assert_eq!(members(led.leader.on_outcome(0, Outcome::Refused, late_ms).propose), Some([1].into()));
+    assert_eq!(led.leader.on_outcome(0, Outcome::Refused, late_ms).propose, None, "the next tick repeats that");
 }
 
 #[test]
