@@ -129,10 +129,7 @@ impl OpenTable<'_> {
 
     /// Has the metadata leader accept the loaded version, and shows it to readers.
     pub(crate) async fn publish(&self) -> Result<(), Trouble> {
-        let (mut head, now) = (self.head(), self.context.tables.record(&self.name));
-        head.totals.has_guessed_order &=
-            !now.is_some_and(|now| now.has_acknowledged_guess(&self.record, &self.progress));
-        self.context.tables.report(&self.name, self.record.id, Report::Commit(head)).await?;
+        self.context.tables.report(&self.name, self.record.id, Report::Commit(self.head())).await?;
         self.catalog.publish(&self.loaded).await?;
         let kept_until_ms = inherited::hold(self.context).map(|hold| hold.kept_until_ms());
         if self.loaded.address.version.is_multiple_of(PREVIOUS_VERSIONS_MAX as u64)

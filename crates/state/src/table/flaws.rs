@@ -150,13 +150,6 @@ impl Table {
         }
     }
 
-    /// Returns whether an operator has acknowledged all guessed rows of `progress`, which continues the record `before`.
-    pub fn has_acknowledged_guess(&self, before: &Table, progress: &Progress) -> bool {
-        before.head.totals.has_guessed_order
-            && !self.head.totals.has_guessed_order
-            && progress.flaws().guessed_rows <= before.head.totals.flaws.guessed_rows
-    }
-
     /// Returns the rows that a rebuild cannot find again once the topic has lost records: the reported ones, and the
     /// [superseded records](Progress::superseded_records), whose tombstones expire with any other scope than `topic`.
     pub fn doubtful_rows(&self, superseded_records: u64) -> u64 {

@@ -103,7 +103,7 @@ fn a_pending_rebuild_never_becomes_a_deletion() {
 }
 
 #[test]
-fn a_running_turn_undoes_no_acknowledgement_of_guessed_rows() {
+fn a_repeated_report_undoes_no_acknowledgement_of_guessed_rows() {
     let head = |sequence, guessed_rows| {
         let flaws = Flaws { guessed_rows, ..Flaws::default() };
         let totals = Totals { rows: 30, has_guessed_order: true, flaws, ..Totals::default() };
@@ -118,11 +118,6 @@ fn a_running_turn_undoes_no_acknowledgement_of_guessed_rows() {
     let resumed = applied(before.clone(), &before.command_table("t", Command::Resume).unwrap());
     let reported = [head(1, 5), head(1, 30), head(2, 5)].map(|head| table(&commit(&resumed, head)).guessed_rows());
     assert_eq!(reported, [0, 30, 5]);
-    let covers = |now: &Image, earlier: &Image, guessed_rows| {
-        table(now).has_acknowledged_guess(&table(earlier), &Progress { rows: 30, guessed_rows, ..Progress::default() })
-    };
-    assert!(covers(&resumed, &before, 5));
-    assert!(!covers(&resumed, &before, 6) && !covers(&resumed, &resumed, 5) && !covers(&before, &before, 5));
 }
 
 #[test]
