@@ -630,6 +630,7 @@ def a_repeated_restore_keeps_the_access_of_its_first_run(cx):
         run_as(cx, security, ADMIN, line)
     run_as(cx, security, ADMIN, "produce pay", stdin="record\n")
     first = json.loads(run_as(cx, security, ADMIN, "backup create -o json").out)["backup"]
+    security.add_user("ops")
     for line in "user delete eve --yes", "acl add --user bob --operation Read --topic *", "backup create news":
         run_as(cx, security, ADMIN, line)
     [chunk] = [path for path in (cx.directory / "store/backups/data").rglob("*") if path.is_file()]
@@ -637,6 +638,7 @@ def a_repeated_restore_keeps_the_access_of_its_first_run(cx):
     for options, is_earlier in ("", False), (f"--backup {first} --allow-wider-access", True):
         destroy(cx, security.nodes)
         cx.broker.start()
+        security.add_user("ops")
         chunk.write_bytes(bytes(len(intact)))
         run_as(cx, security, ADMIN, f"backup restore {options}", code=None)
         assert "pay" in run_as(cx, security, ADMIN, "topic list").out

@@ -7,7 +7,7 @@ use chronik_client::Cluster;
 use chronik_operations::acls::{known_acl, read_stored};
 use chronik_state::access::acl::{PatternType, Permission, Resource};
 use chronik_state::backup::exposure::AclMode;
-use chronik_state::backup::gains::{Gains, shows_later};
+use chronik_state::backup::gains::{Gains, takes_later};
 use chronik_tier::ErrorKind;
 use chronik_tier::backup::journal::Entry;
 use chronik_tier::backup::{Acl, BackupError, Contents, Repository, Summary};
@@ -103,25 +103,38 @@ pub(super) async fn find(
 }
 
 impl LastState {
-    /// Returns whether an earlier run of the restore has taken this state instead of the `point`'s. A run creates its topics afterwards.
-    pub(super) async fn is_restored(&self, point: &Contents, cluster: &Cluster, mode: AclMode) -> Result<bool, Error> {
+    /// Returns whether a continued restore takes this state instead of the `point`'s. Its first run has restored one before it created a topic.
+    pub(super) async fn is_continued(
+        &self,
+        point: &Contents,
+        (cluster, mode): (&Cluster, AclMode),
+        has_consent: bool,
+    ) -> Result<bool, Error> {
+        let mut revoked = Gains::default();
         if self.part == Part::Users {
             let live = match access::read_users(cluster).await {
                 // Such a user cannot have restored any.
                 Err(Error::Cluster(error)) if error.is_denied() => return Ok(false),
                 live => live?,
             };
-            let [live, earlier, later] = [&live, &point.users, &self.contents.users]
+            revoked.add_users(&keys(&point.users), &keys(&self.contents.users));
+            let [live, mut earlier, mut later] = [&live, &point.users, &self.contents.users]
                 .map(|users| BTreeSet::from_iter(users.iter().map(|it| (&it.user, &it.stored_key))));
-            return Ok(shows_later(&live, &earlier, &later));
+            // A restore keeps the cluster's own password of a user.
+            let own = live.iter().filter(|key| !earlier.contains(key) && !later.contains(key));
+            let own = BTreeSet::from_iter(own.map(|(user, _)| *user));
+            earlier.retain(|(user, _)| !own.contains(user));
+            later.retain(|(user, _)| !own.contains(user));
+            return Ok(takes_later(&live, [&earlier, &later], !has_consent && !revoked.is_empty()));
         }
         if mode == AclMode::Disabled {
             return Ok(false);
         }
+        revoked.add_acls(&saved_in(point).acls, &saved_in(&self.contents).acls);
         let later = [self.contents.acls.clone(), acls_of_deleted_topics(point, &self.contents, mode)].concat();
         let [live, earlier, later] = [&read_stored(cluster).await?.0, &point.acls, &later]
             .map(|acls| BTreeSet::from_iter(acls.iter().filter_map(known_acl)));
-        Ok(shows_later(&live, &earlier, &later))
+        Ok(takes_later(&live, [&earlier, &later], !has_consent && !revoked.is_empty()))
     }
 
     /// Replaces the part in `point`, for a cluster of this `mode`. Unlike records, access need not agree with the transactions of an exact point.

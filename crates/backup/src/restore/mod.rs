@@ -97,10 +97,9 @@ pub async fn run(
     let (mut last_states, mode) = (Vec::new(), live.protection.mode);
     for last in found {
         // The first run may have wanted the last point, which is an earlier one by now.
-        let is_restored = async || last.is_restored(&contents, cluster, mode).await;
+        let takes_last = async || last.is_continued(&contents, (cluster, mode), options.allow_wider_access).await;
         let is_followed = last.standing == Standing::Own
-            && (wants_last
-                || (is_continued && options.is_whole() && Box::pin(patiently(cluster, is_restored)).await?));
+            && (wants_last || (is_continued && options.is_whole() && Box::pin(patiently(cluster, takes_last)).await?));
         if !is_followed {
             last_states.push(last);
             continue;

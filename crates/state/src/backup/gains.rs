@@ -93,9 +93,13 @@ impl Gains {
     }
 }
 
-/// Returns whether `live` has what only `later` has, and lacks what only `earlier` has. Equal states give no such sign.
-pub fn shows_later<T: Ord>(live: &BTreeSet<T>, earlier: &BTreeSet<T>, later: &BTreeSet<T>) -> bool {
-    earlier != later && earlier.symmetric_difference(later).all(|it| live.contains(it) == later.contains(it))
+/// Returns whether a continued restore takes the `later` users or ACLs, by those that its first run has left `live`.
+///
+/// If they show neither state, it does so if it `avoids_earlier`. The saved cluster may have changed since that run.
+pub fn takes_later<T: Ord>(live: &BTreeSet<T>, [earlier, later]: [&BTreeSet<T>; 2], avoids_earlier: bool) -> bool {
+    let has_earlier = earlier.difference(later).any(|it| live.contains(it));
+    let has_later = earlier != later && later.difference(earlier).all(|it| live.contains(it));
+    !has_earlier && (has_later || avoids_earlier)
 }
 
 /// Returns whether a saved password would get all rights that it did not have. Backups and nodes of earlier versions do not tell.
@@ -113,6 +117,18 @@ mod tests {
         let mut keys = Keys::new();
         users.iter().for_each(|(user, key)| _ = keys.entry(user).or_default().insert(key.as_bytes()));
         keys
+    }
+
+    #[test]
+    fn a_continued_restore_takes_the_state_that_the_cluster_shows() {
+        let takes = |live: &str, earlier: &str, later: &str| {
+            let [live, earlier, later] = [live, earlier, later].map(|text| BTreeSet::from_iter(text.chars()));
+            [false, true].map(|avoids_earlier| takes_later(&live, [&earlier, &later], avoids_earlier))
+        };
+        assert_eq!(takes("ac", "ab", "ac"), [true, true]);
+        assert_eq!(takes("ab", "ab", "ac"), [false, false]);
+        assert_eq!(takes("a", "a", "ad"), [false, true], "a denial has come since the first run");
+        assert!(!takes("a", "a", "a")[0]);
     }
 
     #[test]
