@@ -582,6 +582,22 @@ def a_recovery_keeps_no_revoked_wildcard_for_a_topic_without_acls(cx):
     assert len(of_eve) == 1 and " old " in of_eve[0], of_eve
 
 
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_store_that_fails_to_show_the_last_users_stops_the_restore(cx):
+    start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    backups = Backups(cx, store := S3(cx))
+    commands.run(cx, "user", "add", "eve", stdin="dummy-password\n")
+    first = backups("create")["backup"]
+    commands.run(cx, "user", "delete", "eve", "--yes")
+    last = backups("create")["backup"]
+    destroy(cx, [cx.broker])
+    cx.broker.start()
+    store.fail("away", methods=("GET",), path=f"manifests/{last}")
+    assert backups.run("restore", "--backup", first, code=None).code != 0
+    assert "eve" not in commands.run(cx, "user", "list").out
+
+
 def revoked_in_a_journal_without_a_base(cx):
     """Returns a journal that lacks the user `eve`, and a backup with her. The node is empty again."""
     journal = Journal(cx, S3(cx))
