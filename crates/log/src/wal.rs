@@ -89,6 +89,8 @@ pub(crate) struct Wal {
     batch_memory: Mutex<Option<ChunkWriter>>,
     /// The current file is so far used that the next one should be ready, and is not.
     wants_spare: AtomicBool,
+    /// The sizes of all files that were created since the start.
+    allocated_bytes: AtomicU64,
     /// The bytes that appends can place without a file call; `u64::MAX` while they need not wait for a file.
     room_bytes: AtomicU64,
     fatal: OnceLock<Fatal>,

@@ -55,7 +55,7 @@ impl Storage {
         let shared = &self.shared;
         shared.pool.prepare();
         let zeros = ZEROS_FACTOR * shared.options.step_bytes_min;
-        let has_more_zeros = shared.wants_spare(drain) && !shared.wal.prepare_some(zeros)?;
+        let has_more_zeros = shared.wants_spare(drain) && !shared.wal.prepare_some(zeros, shared.has_space_for_spare())?;
         let mut ease = shared.ease.lock();
         if !drain {
             ease.is_drained = false;

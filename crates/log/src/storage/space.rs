@@ -14,12 +14,12 @@ impl Storage {
     /// Looks whether both disks have room, and refuses or takes appends accordingly.
     pub(super) fn check_space(&self) {
         let shared = &self.shared;
-        let unwritten_bytes = shared.begin_space_check();
+        let check = shared.begin_space_check();
         let wal_space = || self.wal_disk_space().filter(|_| !shared.options.lacks(Mutation::WalSpaceUnchecked));
         let note_filling = |space: &chronik_disk::DiskSpace| {
             let wanted = shared.options.disk_reserve_bytes.saturating_mul(2).max(space.total_bytes / 20);
             shared.filling.store(space.usable_bytes < wanted, Ordering::Relaxed);
-            shared.note_catch_up_space(space.usable_bytes.saturating_sub(unwritten_bytes));
+            shared.note_catch_up_space(&check, space.usable_bytes);
         };
         let spaces = || self.disk_space().ok().inspect(note_filling).into_iter().chain(wal_space());
         let look = || {

@@ -266,7 +266,7 @@ impl Storage {
         shared.pool.prepare();
         // On a full disk the rest is what makes room.
         let prepared = match shared.wants_spare(force) {
-            true => shared.wal.prepare(),
+            true => shared.wal.prepare(shared.has_space_for_spare()),
             false => Ok(()),
         };
         if let Err(ReserveError::Fatal(fatal)) = &prepared {

@@ -107,13 +107,13 @@ impl WalFile {
 
 impl Wal {
     /// Prewrites a file for the time after the current one, if none is ready. Slow; for a background thread.
-    pub(crate) fn prepare(&self) -> Result<(), ReserveError> {
-        while !self.prepare_some(u64::MAX)? {}
+    pub(crate) fn prepare(&self, may_create: bool) -> Result<(), ReserveError> {
+        while !self.prepare_some(u64::MAX, may_create)? {}
         Ok(())
     }
 
-    /// Prewrites no more than about `bytes_max` of such a file. Returns true once one is ready.
-    pub(crate) fn prepare_some(&self, bytes_max: u64) -> Result<bool, ReserveError> {
+    /// Prewrites no more than about `bytes_max` of such a file. Returns true once one is ready, or there is none without `may_create`.
+    pub(crate) fn prepare_some(&self, bytes_max: u64, may_create: bool) -> Result<bool, ReserveError> {
         if let Some(fatal) = self.fatal() {
             return Err(fatal.clone().into());
         }
@@ -125,8 +125,11 @@ impl Wal {
             let is_free = |spare: &mut Spare| !is_needed && spare.length == self.options.file_bytes;
             let unwritten = placing.spares.extract_if(.., is_free).next();
             drop(placing);
-            let spare = unwritten.map_or_else(|| self.new_spare(self.options.file_bytes), Ok)?;
-            *preparing = Some(Preparing { spare, written: 0, zeros: None });
+            let spare = match unwritten {
+                None if may_create => Some(self.new_spare(self.options.file_bytes)?),
+                unwritten => unwritten,
+            };
+            *preparing = spare.map(|spare| Preparing { spare, written: 0, zeros: None });
         }
         if let Some(mut half) = preparing.take() {
             if let Err(error) = half.write_zeros(&self.pool, bytes_max) {
@@ -301,7 +304,14 @@ impl Wal {
 
     pub(super) fn new_spare(&self, length: u64) -> Result<Spare, ReserveError> {
         let path = self.spare_path();
-        make_spare(self.disk.as_ref(), &path, length).map_err(|error| self.lost_spare(&path, &error))
+        let spare = make_spare(self.disk.as_ref(), &path, length).map_err(|error| self.lost_spare(&path, &error))?;
+        self.allocated_bytes.fetch_add(length, Ordering::Relaxed);
+        Ok(spare)
+    }
+
+    /// Returns the sizes of all files that were created since the start. Takes no lock.
+    pub(crate) fn allocated_bytes(&self) -> u64 {
+        self.allocated_bytes.load(Ordering::Relaxed)
     }
 
     fn lost_spare(&self, path: &Path, error: &io::Error) -> ReserveError {

@@ -279,6 +279,7 @@ impl Opening<'_> {
             segment_marks: SegmentMarks::new(),
             batch_memory: Mutex::default(),
             wants_spare: AtomicBool::new(false),
+            allocated_bytes: AtomicU64::new(0),
             room_bytes: AtomicU64::new(u64::MAX),
             fatal: OnceLock::new(),
             disk_calls: DiskCalls::default(),

@@ -8,22 +8,35 @@ use crate::partition::shared::Shared;
 
 /// Upkeep looks at the free space again when replicas have caught up by this part of a file of the write-ahead log.
 const CHECKED_SHARE: u64 = 8;
-/// A record may take space in that log and in its segment.
-const COPIES: u64 = 2;
 
-/// The result of the last look, and the appends since.
+/// The appends of such replicas, and the result of the last look.
 pub(crate) struct CatchUpSpace {
-    /// Without the bytes that were appended by then, and had no place in a segment yet.
-    free_bytes: AtomicU64,
+    /// Since the start.
     appended_bytes: AtomicU64,
+    /// The same when the last look began.
+    checked_bytes: AtomicU64,
+    /// The value of [`Shared::taken_bytes`] at which the disk has no space left.
+    taken_bytes_max: AtomicU64,
     pub(crate) is_check_wanted: AtomicBool,
 }
 
 impl Default for CatchUpSpace {
     /// A disk that does not report its space sets no limit.
     fn default() -> Self {
-        CatchUpSpace { free_bytes: u64::MAX.into(), appended_bytes: 0.into(), is_check_wanted: false.into() }
+        CatchUpSpace {
+            appended_bytes: 0.into(),
+            checked_bytes: 0.into(),
+            taken_bytes_max: u64::MAX.into(),
+            is_check_wanted: false.into(),
+        }
     }
+}
+
+/// The counts before a look at the free space.
+pub(crate) struct SpaceCheck {
+    taken_bytes: u64,
+    /// The appended bytes that the segments have yet to take.
+    unwritten_bytes: u64,
 }
 
 impl Shared {
@@ -31,31 +44,47 @@ impl Shared {
         self.catch_up_space.appended_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    /// A record takes space in its segment. The write-ahead log takes whole files, and can take two for few records.
+    fn taken_bytes(&self) -> u64 {
+        self.catch_up_space.appended_bytes.load(Ordering::Relaxed) + self.wal.allocated_bytes()
+    }
+
+    /// Returns the space that is left once the counted records are in their segments.
+    fn left_bytes(&self) -> u64 {
+        self.catch_up_space.taken_bytes_max.load(Ordering::Relaxed).saturating_sub(self.taken_bytes())
+    }
+
     pub(crate) fn lacks_catch_up_space(&self, catch_up: CatchUp) -> bool {
-        let CatchUpSpace { free_bytes, appended_bytes, .. } = &self.catch_up_space;
-        let taken_bytes = COPIES * appended_bytes.load(Ordering::Relaxed);
         let floor_bytes = catch_up.floor_bytes(self.options.disk_reserve_bytes, self.options.wal_file_bytes);
         let is_refused = if catch_up == CatchUp::Needed { self.is_scarce() } else { self.is_full() };
-        is_refused || free_bytes.load(Ordering::Relaxed).saturating_sub(taken_bytes) <= floor_bytes
+        is_refused || self.left_bytes() <= floor_bytes
+    }
+
+    /// Returns whether the write-ahead log may take a file before an append needs it. That leaves the reserve whole.
+    pub(crate) fn has_space_for_spare(&self) -> bool {
+        let (reserve_bytes, file_bytes) = (self.options.disk_reserve_bytes, self.options.wal_file_bytes);
+        // With a smaller reserve, only a failed attempt shows that the disk is full.
+        reserve_bytes < file_bytes || self.left_bytes().saturating_sub(file_bytes) >= reserve_bytes
     }
 
     pub(crate) fn wants_space_check(&self) -> bool {
-        let CatchUpSpace { appended_bytes, is_check_wanted, .. } = &self.catch_up_space;
-        is_check_wanted.load(Ordering::Relaxed)
-            || appended_bytes.load(Ordering::Relaxed) > self.options.wal_file_bytes / CHECKED_SHARE
+        let CatchUpSpace { appended_bytes, checked_bytes, is_check_wanted, .. } = &self.catch_up_space;
+        let since_bytes = appended_bytes.load(Ordering::Relaxed).saturating_sub(checked_bytes.load(Ordering::Relaxed));
+        is_check_wanted.load(Ordering::Relaxed) || since_bytes > self.options.wal_file_bytes / CHECKED_SHARE
     }
 
-    /// Starts the count again. Returns the appended bytes that the segments have yet to take.
-    pub(crate) fn begin_space_check(&self) -> u64 {
+    /// The result of the last look holds until this one has ended. Bytes that are taken meanwhile may count twice.
+    pub(crate) fn begin_space_check(&self) -> SpaceCheck {
         let space = &self.catch_up_space;
         space.is_check_wanted.store(false, Ordering::Relaxed);
-        // The result of the last look holds until this one has ended.
-        let counted = COPIES * space.appended_bytes.swap(0, Ordering::Relaxed);
-        space.free_bytes.store(space.free_bytes.load(Ordering::Relaxed).saturating_sub(counted), Ordering::Relaxed);
-        self.tail_bytes.load(Ordering::Relaxed) + self.references.unwritten_bytes()
+        space.checked_bytes.store(space.appended_bytes.load(Ordering::Relaxed), Ordering::Relaxed);
+        let taken_bytes = self.taken_bytes();
+        let unwritten_bytes = self.tail_bytes.load(Ordering::Relaxed) + self.references.unwritten_bytes();
+        SpaceCheck { taken_bytes, unwritten_bytes }
     }
 
-    pub(crate) fn note_catch_up_space(&self, free_bytes: u64) {
-        self.catch_up_space.free_bytes.store(free_bytes, Ordering::Relaxed);
+    pub(crate) fn note_catch_up_space(&self, check: &SpaceCheck, usable_bytes: u64) {
+        let max = check.taken_bytes.saturating_add(usable_bytes.saturating_sub(check.unwritten_bytes));
+        self.catch_up_space.taken_bytes_max.store(max, Ordering::Relaxed);
     }
 }
