@@ -3,25 +3,17 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use chronik_client::Cluster;
-use chronik_operations::acls::{known_acl, read_stored};
-use chronik_state::access::acl::{PatternType, Permission, Resource};
-use chronik_state::backup::exposure::AclMode;
-use chronik_state::backup::gains::{Gains, takes_later};
 use chronik_tier::ErrorKind;
 use chronik_tier::backup::journal::Entry;
-use chronik_tier::backup::{Acl, BackupError, Contents, Repository, Summary};
-use chronik_units::text::{harmless, listed};
+use chronik_tier::backup::{BackupError, Contents, Repository, Summary};
+use chronik_units::text::harmless;
 
 use super::skipped::{has_skipped, lacks_skipped};
-use crate::access;
 use crate::catalogue::{Catalogue, id_at};
 use crate::chain::Chain;
 use crate::error::Error;
-use crate::gains::{describe, keys};
 use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
-use crate::protection::saved_in;
 
 /// The last readable state of a part, which is later than the restored point.
 pub(super) struct LastState {
@@ -30,7 +22,7 @@ pub(super) struct LastState {
     pub(super) source: String,
     pub(super) contents: Contents,
     pub(super) standing: Standing,
-    has_users: bool,
+    pub(super) has_users: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,110 +92,6 @@ pub(super) async fn find(
         )));
     }
     Ok(states)
-}
-
-impl LastState {
-    /// Returns whether a continued restore takes this state instead of the `point`'s. Its first run has restored one before it created a topic.
-    pub(super) async fn is_continued(
-        &self,
-        point: &Contents,
-        (cluster, mode): (&Cluster, AclMode),
-        has_consent: bool,
-    ) -> Result<bool, Error> {
-        let mut revoked = Gains::default();
-        if self.part == Part::Users {
-            let live = match access::read_users(cluster).await {
-                // Such a user cannot have restored any.
-                Err(Error::Cluster(error)) if error.is_denied() => return Ok(false),
-                live => live?,
-            };
-            revoked.add_users(&keys(&point.users), &keys(&self.contents.users));
-            let [live, mut earlier, mut later] = [&live, &point.users, &self.contents.users]
-                .map(|users| BTreeSet::from_iter(users.iter().map(|it| (&it.user, &it.stored_key))));
-            // A restore keeps the cluster's own password of a user.
-            let own = live.iter().filter(|key| !earlier.contains(key) && !later.contains(key));
-            let own = BTreeSet::from_iter(own.map(|(user, _)| *user));
-            earlier.retain(|(user, _)| !own.contains(user));
-            later.retain(|(user, _)| !own.contains(user));
-            return Ok(takes_later(&live, [&earlier, &later], !has_consent && !revoked.is_empty()));
-        }
-        if mode == AclMode::Disabled {
-            return Ok(false);
-        }
-        revoked.add_acls(&saved_in(point).acls, &saved_in(&self.contents).acls);
-        let later = [self.contents.acls.clone(), acls_of_deleted_topics(point, &self.contents, mode)].concat();
-        let [live, earlier, later] = [&read_stored(cluster).await?.0, &point.acls, &later]
-            .map(|acls| BTreeSet::from_iter(acls.iter().filter_map(known_acl)));
-        Ok(takes_later(&live, [&earlier, &later], !has_consent && !revoked.is_empty()))
-    }
-
-    /// Replaces the part in `point`, for a cluster of this `mode`. Unlike records, access need not agree with the transactions of an exact point.
-    pub(super) fn replace(&self, point: &mut Contents, mode: AclMode, observer: &dyn Observer) {
-        let (mut gains, later) = (Gains::default(), &self.contents);
-        if self.part == Part::Users {
-            gains.add_users(&keys(&point.users), &keys(&later.users));
-            point.users.clone_from(&later.users);
-        } else {
-            let (before, kept) = (saved_in(point).acls, acls_of_deleted_topics(point, later, mode));
-            self.name_kept(&kept, observer);
-            if !self.has_users && !point.users.is_empty() {
-                observer.remark(&harmless(&format!(
-                    "warning: the ACLs are those of {}, which has skipped the users, so a password that was replaced or \
-                     deleted by then gets the later rights. Repeat such changes",
-                    self.source
-                )));
-            }
-            point.acls = [later.acls.clone(), kept].concat();
-            point.acl_mode = point.acl_mode.max(later.acl_mode);
-            gains.add_acls(&before, &saved_in(point).acls);
-        }
-        if !gains.is_empty() {
-            let (source, gains) = (&self.source, describe(&gains));
-            observer.remark(&harmless(&format!(
-                "note: the restore follows the later revocations in {source}, and leaves out {gains}"
-            )));
-        }
-    }
-
-    fn name_kept(&self, kept: &[Acl], observer: &dyn Observer) {
-        let topics = Vec::from_iter(BTreeSet::from_iter(kept.iter().map(|acl| acl.resource_name.as_str())));
-        let allowing = kept.iter().filter(|acl| acl.permission_type == Permission::Allow.code());
-        let allowed = Vec::from_iter(BTreeSet::from_iter(allowing.map(|acl| acl.principal.as_str())));
-        let stay = format!(
-            "{} lacks {} and ACLs that kept readers from there, so these stay",
-            self.source,
-            listed("topic", &topics)
-        );
-        if !allowed.is_empty() {
-            let allowed = listed("principal", &allowed);
-            observer.remark(&harmless(&format!("warning: {stay}. They admit {allowed}: repeat any revocation")));
-        } else if !kept.is_empty() {
-            observer.remark(&harmless(&format!("note: {stay}")));
-        }
-    }
-}
-
-/// A topic that was deleted with its ACLs gets its denials back, and all of them if it could be open otherwise, there and in a cluster of this `mode`.
-/// They return for its name alone.
-fn acls_of_deleted_topics(point: &Contents, later: &Contents, mode: AclMode) -> Vec<Acl> {
-    let (own, last) = (saved_in(point).acls, &saved_in(later).acls);
-    let present = BTreeSet::from_iter(later.topics.iter().map(|topic| &topic.id));
-    let deleted = point.topics.iter().filter(|topic| !present.contains(&topic.id)).map(|topic| &topic.name);
-    let narrowed = deleted.flat_map(|name| {
-        let is_open =
-            later.acl_mode.max(mode) != AclMode::Closed && last.of_resource(Resource::Topic(name)).next().is_none();
-        let gone = own.of_resource(Resource::Topic(name)).filter(|acl| !last.contains(acl));
-        gone.filter(move |acl| is_open || acl.permission == Permission::Deny).map(|acl| Acl {
-            resource_type: acl.resource_type.code(),
-            resource_name: name.clone(),
-            pattern_type: PatternType::Literal.code(),
-            principal: acl.principal.clone(),
-            host: acl.host.clone(),
-            operation: acl.operation.code(),
-            permission_type: acl.permission.code(),
-        })
-    });
-    narrowed.collect()
 }
 
 /// Returns the states after the point, the newest first.

@@ -16,6 +16,7 @@ mod gaps;
 mod groups;
 mod journal_end;
 mod known_topics;
+mod last_access;
 mod last_state;
 mod later;
 mod maker;

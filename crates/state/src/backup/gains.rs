@@ -102,6 +102,19 @@ pub fn takes_later<T: Ord>(live: &BTreeSet<T>, [earlier, later]: [&BTreeSet<T>; 
     !has_earlier && (has_later || avoids_earlier)
 }
 
+/// The same for users. A restore keeps the cluster's own password of a user, so such a user shows neither state.
+pub fn takes_later_users<'a>(live: &Keys<'a>, saved: [&Keys<'a>; 2], avoids_earlier: bool) -> bool {
+    let pairs = |keys: &Keys<'a>| {
+        BTreeSet::from_iter(keys.iter().flat_map(|(user, keys)| keys.iter().map(|key| (*user, *key))))
+    };
+    let (live, [mut earlier, mut later]) = (pairs(live), saved.map(pairs));
+    let own = live.iter().filter(|pair| !earlier.contains(pair) && !later.contains(pair));
+    let own = BTreeSet::from_iter(own.map(|(user, _)| *user));
+    earlier.retain(|(user, _)| !own.contains(user));
+    later.retain(|(user, _)| !own.contains(user));
+    takes_later(&live, [&earlier, &later], avoids_earlier)
+}
+
 /// Returns whether a saved password would get all rights that it did not have. Backups and nodes of earlier versions do not tell.
 pub fn becomes_super_user(was_super_user: Option<bool>, is_super_user: Option<bool>) -> bool {
     was_super_user == Some(false) && is_super_user == Some(true)
@@ -129,6 +142,15 @@ mod tests {
         assert_eq!(takes("ab", "ab", "ac"), [false, false]);
         assert_eq!(takes("a", "a", "ad"), [false, true], "a denial has come since the first run");
         assert!(!takes("a", "a", "a")[0]);
+    }
+
+    #[test]
+    fn an_own_password_does_not_hide_which_users_the_first_run_has_taken() {
+        let (earlier, later) = (keys(&[("admin", "old"), ("eve", "e")]), keys(&[("admin", "new"), ("bob", "b")]));
+        let takes = |live| takes_later_users(&keys(live), [&earlier, &later], false);
+        assert!(takes(&[("admin", "own"), ("bob", "b")]));
+        assert!(!takes(&[("admin", "own"), ("eve", "e")]));
+        assert!(!takes(&[("admin", "old"), ("bob", "b")]));
     }
 
     #[test]
