@@ -1,5 +1,6 @@
 //! A replica that catches up until it pauses, with upkeep at random moments: what it leaves of the disk (ADR 0125).
 
+use std::path::Path;
 use std::sync::Arc;
 
 use chronik_log::batch::BatchView;
@@ -15,12 +16,12 @@ const FILE_BYTES: u64 = 256 << 10;
 const RESERVE_BYTES: u64 = 4 * FILE_BYTES;
 const VALUE_BYTES: usize = 16 << 10;
 
-fn options() -> StorageOptions {
+fn options(checkpoint_distance_bytes: u64) -> StorageOptions {
     StorageOptions {
         wal_file_bytes: FILE_BYTES,
         wal_reserve_bytes: 4096,
         chunk_bytes: 64 << 10,
-        checkpoint_distance_bytes: FILE_BYTES,
+        checkpoint_distance_bytes,
         checkpoint_distance_is_fixed: true,
         materialise_bytes: FILE_BYTES / 2,
         step_bytes_min: 16 << 10,
@@ -46,7 +47,7 @@ fn free_bytes(seed: u64, catch_up: CatchUp) -> (u64, u64) {
     let (disk, mut random) = (SimDisk::new(Random::new(seed)), Random::new(seed));
     let capacity = 2 * RESERVE_BYTES + random.below(2 * RESERVE_BYTES);
     disk.set_faults(Faults { capacity: Some(capacity), ..Faults::default() });
-    let storage = Storage::open(Arc::new(disk.clone()), options(), 1).unwrap().0;
+    let storage = Storage::open(Arc::new(disk.clone()), options(FILE_BYTES), 1).unwrap().0;
     let log = storage.create(LogId { topic: TopicId([7; 16]), partition: 0 }, LogConfig::default()).unwrap();
     let (appends_per_turn, mut least, mut paused_turns) = (1 + random.below(30), capacity, 0);
     while paused_turns < 20 {
@@ -80,9 +81,26 @@ fn a_needed_replica_passes_half_of_the_reserve_by_one_batch_and_its_file_at_most
 
 #[test]
 fn a_spare_replica_leaves_the_reserve() {
-    for seed in 0..300 {
-        let (least, left) = free_bytes(seed, CatchUp::Spare);
-        assert!(least >= RESERVE_BYTES, "seed {seed}: {least} bytes");
-        assert!(left <= RESERVE_BYTES + 3 * FILE_BYTES, "seed {seed}: it pauses with {left} bytes");
+    for (seed, catch_up) in (0..300).zip([CatchUp::Spare, CatchUp::Ending].into_iter().cycle()) {
+        let (least, left) = free_bytes(seed, catch_up);
+        assert!(least >= RESERVE_BYTES, "seed {seed}, {catch_up:?}: {least} bytes");
+        assert!(left <= RESERVE_BYTES + 3 * FILE_BYTES, "seed {seed}, {catch_up:?}: it pauses with {left} bytes");
     }
+}
+
+#[test]
+fn the_write_ahead_log_gives_its_space_to_a_paused_replica() {
+    let disk = SimDisk::new(Random::new(1));
+    disk.set_faults(Faults { capacity: Some(RESERVE_BYTES + 24 * FILE_BYTES), ..Faults::default() });
+    let storage = Storage::open(Arc::new(disk.clone()), options(16 * FILE_BYTES), 1).unwrap().0;
+    let log = storage.create(LogId { topic: TopicId([7; 16]), partition: 0 }, LogConfig::default()).unwrap();
+    for _ in 0..1_000 {
+        if !log.lacks_catch_up_space(CatchUp::Spare) {
+            append(&storage, &log);
+        }
+        storage.upkeep(1, false).unwrap();
+    }
+    assert!(log.lacks_catch_up_space(CatchUp::Spare));
+    let files = disk.files_below(Path::new("/data/wal"));
+    assert!(files.len() <= 4, "{files:?}");
 }

@@ -17,7 +17,7 @@ pub fn reserve_for_catch_up_bytes(disk_reserve_bytes: u64, wal_file_bytes: u64) 
 pub enum CatchUp {
     /// Its partition commits without it, so it pauses at [`reserve_for_catch_up_bytes`].
     Spare,
-    /// The same with the last records that it lacks. They may take all but `disk_reserve`, so that a node that returns gets in sync.
+    /// The same with the last records that it lacks. They may take most of that margin, so that a node that returns gets in sync.
     Ending,
     /// Producers wait for it, so it pauses only at half of `disk_reserve`.
     Needed,
@@ -40,7 +40,8 @@ impl CatchUp {
     pub fn floor_bytes(self, disk_reserve_bytes: u64, wal_file_bytes: u64) -> u64 {
         match self {
             CatchUp::Spare => reserve_for_catch_up_bytes(disk_reserve_bytes, wal_file_bytes),
-            CatchUp::Ending => disk_reserve_bytes,
+            // The last frame, and one file for it. Many small partitions consist of last frames.
+            CatchUp::Ending => disk_reserve_bytes.saturating_add(wal_file_bytes / 4 * 5),
             CatchUp::Needed => disk_reserve_bytes / 2,
         }
     }

@@ -64,7 +64,16 @@ impl Shared {
     pub(crate) fn has_space_for_spare(&self) -> bool {
         let (reserve_bytes, file_bytes) = (self.options.disk_reserve_bytes, self.options.wal_file_bytes);
         // With a smaller reserve, only a failed attempt shows that the disk is full.
-        reserve_bytes < file_bytes || self.left_bytes().saturating_sub(file_bytes) >= reserve_bytes
+        let beyond_reserve_bytes =
+            self.left_bytes().saturating_sub(reserve_bytes).min(self.free_bytes.load(Ordering::Relaxed));
+        reserve_bytes < file_bytes || beyond_reserve_bytes >= file_bytes
+    }
+
+    /// Returns whether the disk of the segments or that of the write-ahead log has no more than the margin of a catch-up.
+    pub(super) fn is_nearly_full(&self) -> bool {
+        let (reserve_bytes, file_bytes) = (self.options.disk_reserve_bytes, self.options.wal_file_bytes);
+        let free_bytes = self.free_bytes.load(Ordering::Relaxed).saturating_add(reserve_bytes);
+        free_bytes.min(self.left_bytes()) <= CatchUp::Spare.floor_bytes(reserve_bytes, file_bytes)
     }
 
     pub(crate) fn wants_space_check(&self) -> bool {

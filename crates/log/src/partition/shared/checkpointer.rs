@@ -32,6 +32,10 @@ impl Shared {
     /// less than its cost: zeros for more files, and a longer replay.
     pub(crate) fn due_distance(&self) -> u64 {
         let (base, grown) = (self.options.checkpoint_distance_bytes, self.grown_distance());
+        // The margin for a catch-up is two files, and a checkpoint gives the others back.
+        if self.is_nearly_full() {
+            return base.min(self.options.wal_file_bytes);
+        }
         let grown_logs = self.options.checkpoint_logs.div_ceil(GROWN_SHARE);
         let logs = self.unsettled.load(Ordering::Relaxed).max(1);
         if logs >= grown_logs {
