@@ -8,7 +8,7 @@ use chronik_runtime::config::Config;
 use chronik_runtime::live::LiveConfig;
 use chronik_runtime::stores::{StoreIndex, Stores};
 use chronik_runtime::turn::Turns;
-use chronik_state::ids::{LeaderEpoch, LogId, PartitionIndex, TopicId};
+use chronik_state::ids::{LeaderEpoch, LogId, TopicId};
 use chronik_state::metadata::configs::TopicSettings;
 use chronik_state::metadata::offline::ReplicaChange;
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, NO_LEADER, Record};
@@ -18,11 +18,12 @@ use chronik_state::stores::{OnlineStore, Step};
 use chronik_state::tier::TierRecord;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use self::behind::{Behind, Wait, Waited};
 use crate::partition::append::log_config;
 use crate::partition::deferred::{Pace, RoleWait};
+use crate::partition::old_copies::KeptUntil;
 use crate::partition::registry::PartitionRegistry;
 use crate::partition::{Assignment, Partition};
 use crate::replication::Replication;
@@ -96,7 +97,7 @@ impl ReplicaManager {
             .ids()
             .iter()
             .filter(|id| !is_held(id))
-            .for_each(|id| self.remove_partition(id.topic, id.partition, on_role));
+            .for_each(|id| self.remove_partition(*id, Some(image), on_role));
         // Only now: what has a role here would meet a log that is gone. Also of partitions that were moved away while this node was down.
         let online = self.load_stores(image, is_held)?;
         for topic in image.topics() {
@@ -191,7 +192,7 @@ impl ReplicaManager {
             if self.partitions.partition(LogId { topic: topic_id, partition: index }).is_some() {
                 info!(topic = %topic.name, partition = index, "replica removed from this node: the partition was reassigned");
             }
-            self.remove_partition(topic_id, index, on_role);
+            self.remove_partition(LogId { topic: topic_id, partition: index }, Some(image), on_role);
         }
         Ok(())
     }
@@ -378,35 +379,43 @@ impl ReplicaManager {
     /// Removes this node's replicas of a deleted topic.
     pub async fn remove_topic(&self, topic: &Topic, turns: &mut Turns, on_role: RoleListener<'_>) {
         for (index, _) in topic.partitions.iter() {
-            self.remove_partition(topic.id, *index, on_role);
+            self.remove_partition(LogId { topic: topic.id, partition: *index }, None, on_role);
             turns.step().await;
         }
     }
 
-    /// This node holds no replica of the partition any more.
-    fn remove_partition(&self, topic: TopicId, partition: PartitionIndex, on_role: RoleListener<'_>) {
-        let id = LogId { topic, partition };
+    /// This node holds no replica of the partition any more. A deleted topic needs no `image`.
+    fn remove_partition(&self, id: LogId, image: Option<&Image>, on_role: RoleListener<'_>) {
         if self.close(id) {
             on_role(id);
         }
         self.changes.lock().remove(&id);
         self.stores.directories.forget(id);
-        self.delete_logs(id, Waited::default());
+        self.delete_logs(id, image, Waited::default());
     }
 
     /// Deletes the logs of a removed replica, or leaves that to its task if it is behind or needs a sync first.
-    fn delete_logs(&self, id: LogId, waited: Waited) {
+    /// A log with tiered records becomes an old copy.
+    fn delete_logs(&self, id: LogId, image: Option<&Image>, waited: Waited) {
         if self.behind.note_removal(id) {
             return;
         }
         for store in self.stores.online().filter(|store| !self.partitions.old_copies.contains((store.index, id))) {
             let Some(log) = store.storage.log(id) else { continue };
             let lsn = log.last_lsn();
-            if self.behind.is_allowed() && !waited.for_sync && log.needs_segments_before(lsn) {
+            let is_tiered = image.is_some_and(|image| self.needs_check(image, store, id));
+            // A move away and back is the way to replace a damaged log.
+            let is_kept = is_tiered && !log.has_damage();
+            // The partition may return to that log, and a replica that opens takes all its records for durable.
+            if is_kept && (log.is_durable_at(lsn) || waited.synced == Some(store.index)) {
+                self.partitions.old_copies.add((store.index, id), KeptUntil::FoundOrOutage);
+            } else if self.behind.is_allowed() && !waited.for_sync && (is_kept || log.needs_segments_before(lsn)) {
                 self.behind.mark(id, store.index, Wait::Sync(lsn));
                 self.behind.note_removal(id);
             } else if let Err(error) = store.storage.delete(id) {
                 error!(partition = %id, "the files of a removed replica could not be deleted: {error}");
+            } else if is_tiered {
+                warn!(partition = %id, "the node deletes a removed replica without looking for its records in the store: its log is damaged or not synced");
             }
         }
     }

@@ -5,7 +5,9 @@ import shutil
 from harness import commands, released, transactions
 from harness.context import equal, eventually
 from harness.members import ElasticCluster
+from harness.node_log import wait_for_log
 from harness.registry import breadth, case
+from harness.status import problems
 from harness.store import BUCKET, PREFIX, S3, Directory, refusing
 from harness.tiering import (
     EARLIEST_LOCAL,
@@ -500,6 +502,25 @@ def an_old_log_uploads_its_later_segments_while_the_store_refuses_one(cx):
     topic.store.heal()
     eventually(lambda: not path.exists(), "it deletes its old log", timeout_s=260)
     topic.check()
+
+
+@breadth
+@cluster_case
+def the_status_names_an_old_log_that_waits_for_the_store(cx):
+    cluster, topic = follower_left_behind(cx, S3)
+    commands.run(cx, "cluster", "move", "-t", topic.name, "-p", 0, "--to", "1,2", "--yes")
+    [path] = [path for path in cluster[3].data_dir.glob("topics/*/0/*.log") if value(50) in path.read_bytes()]
+    topic.store.fail("forbidden")
+    cluster[3].start()
+    wait_for_log(cluster[3], f"the old copy in {path.parent} stays")
+
+    def is_listed():
+        return "old copies" in problems(cx).get("TIER_FAILING", {}).get("examples", [])
+
+    eventually(is_listed, "the status lists it", timeout_s=90)
+    topic.store.heal()
+    eventually(lambda: not path.exists(), "the node deletes its old log", timeout_s=260)
+    eventually(lambda: not is_listed(), "the report ends")
 
 
 @cluster_case

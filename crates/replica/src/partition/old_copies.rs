@@ -11,20 +11,30 @@ use tokio::sync::Notify;
 /// The log of a partition in one data directory.
 pub(crate) type OldCopy = (StoreIndex, LogId);
 
+/// The event after which the node deletes an old copy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeptUntil {
+    /// The store has shown all its records.
+    Found,
+    /// The same, or the store has failed. A move has just removed the replica, perhaps because an outage fills the disk.
+    FoundOrOutage,
+    /// It is due.
+    Now,
+}
+
 /// See the module.
 #[derive(Default)]
 pub(crate) struct OldCopies {
-    /// Each with whether it is checked.
-    copies: Mutex<BTreeMap<OldCopy, bool>>,
+    copies: Mutex<BTreeMap<OldCopy, KeptUntil>>,
     pub(crate) has_unchecked: Notify,
     pub(crate) has_checked: Notify,
 }
 
 impl OldCopies {
     /// Asks for the check of a copy.
-    pub(crate) fn add(&self, copy: OldCopy) {
+    pub(crate) fn add(&self, copy: OldCopy, until: KeptUntil) {
         if let Entry::Vacant(entry) = self.copies.lock().entry(copy) {
-            entry.insert(false);
+            entry.insert(until);
             self.has_unchecked.notify_one();
         }
     }
@@ -35,20 +45,24 @@ impl OldCopies {
 
     /// Forgets a copy that is a replica again.
     pub(crate) fn remove(&self, copy: OldCopy) {
-        self.copies.lock().remove(&copy);
+        if self.copies.lock().remove(&copy).is_some() {
+            // The next round of checks ends its report.
+            self.has_unchecked.notify_one();
+        }
     }
 
-    pub(crate) fn unchecked(&self) -> Vec<OldCopy> {
-        self.copies.lock().iter().filter(|(_, is_checked)| !**is_checked).map(|(copy, _)| *copy).collect()
+    pub(crate) fn unchecked(&self) -> Vec<(OldCopy, KeptUntil)> {
+        let copies = self.copies.lock();
+        copies.iter().filter(|(_, until)| **until != KeptUntil::Now).map(|(copy, until)| (*copy, *until)).collect()
     }
 
-    /// Allows the deletion of a copy.
-    pub(crate) fn note_checked(&self, copy: OldCopy) {
-        self.copies.lock().entry(copy).and_modify(|is_checked| *is_checked = true);
+    /// Notes the result of a check.
+    pub(crate) fn keep(&self, copy: OldCopy, until: KeptUntil) {
+        self.copies.lock().entry(copy).and_modify(|known| *known = until);
         self.has_checked.notify_one();
     }
 
-    pub(crate) fn take_checked(&self) -> Vec<OldCopy> {
-        self.copies.lock().extract_if(.., |_, is_checked| *is_checked).map(|(copy, _)| copy).collect()
+    pub(crate) fn take_due(&self) -> Vec<OldCopy> {
+        self.copies.lock().extract_if(.., |_, until| *until == KeptUntil::Now).map(|(copy, _)| copy).collect()
     }
 }

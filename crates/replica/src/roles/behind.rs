@@ -47,7 +47,7 @@ struct Mark {
     has_task: bool,
     /// The replica was closed during a step. Its log is neither deleted nor opened before that has ended.
     closed: Option<Arc<Partition>>,
-    /// The replica was removed. Its logs are deleted, also if it has returned since.
+    /// The replica was removed. Its logs are deleted or become old copies, also if it has returned since.
     is_removed: bool,
 }
 
@@ -55,7 +55,7 @@ struct Mark {
 pub(super) enum Wait {
     Step(Arc<Partition>),
     Preparation(Arc<Preparation>),
-    /// The sync of a removed replica's references, which precedes the deletion of its log.
+    /// The sync of a removed replica's log, which precedes its deletion or its check.
     Sync(Lsn),
     /// The removal of the files that an earlier replica has left in the same directory.
     Files,
@@ -66,6 +66,8 @@ pub(super) enum Wait {
 pub(super) struct Waited {
     pub(super) preparation: Option<FailedPreparation>,
     pub(super) for_sync: bool,
+    /// The store in which that sync has succeeded.
+    pub(super) synced: Option<StoreIndex>,
     pub(super) for_files: bool,
 }
 
@@ -177,7 +179,9 @@ impl ReplicaManager {
                 wait.block()
             }
         };
-        Waited { preparation, for_sync: matches!(wait, Wait::Sync(_)), for_files: matches!(wait, Wait::Files) }
+        let synced = matches!(wait, Wait::Sync(lsn) if store.storage.durable_lsn() >= *lsn).then_some(store.index);
+        let (for_sync, for_files) = (matches!(wait, Wait::Sync(_)), matches!(wait, Wait::Files));
+        Waited { preparation, for_sync, synced, for_files }
     }
 
     /// Removes the mark, and does the work that was left for it. Each part may mark the replica again.
@@ -190,7 +194,7 @@ impl ReplicaManager {
             self.retire(closed);
         }
         if is_removed {
-            self.delete_logs(id, waited);
+            self.delete_logs(id, Some(image), waited);
         }
         let own = self.config.node_id;
         let held = image.partition(id.topic, id.partition).filter(|held| held.replicas.contains(&own));
@@ -201,7 +205,7 @@ impl ReplicaManager {
             on_role(id);
         } else if !is_removed {
             // A snapshot has removed a replica that was not open.
-            self.remove_partition(id.topic, id.partition, on_role);
+            self.remove_partition(id, Some(image), on_role);
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Looks for local records in the store before local retention deletes them, and uploads lost segments again. Every
 //! replica does that for itself.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::rc::Rc;
@@ -150,12 +150,12 @@ pub(super) async fn has_last_copy(worker: &Worker, partition: &Arc<Partition>, t
         let missed_offset = worker.checks.missed_offset(partition.id, &wanted.segment);
         wanted.missed_offset =
             missed_offset.filter(|missed| (wanted.offset..partition.log.log_end_offset()).contains(missed));
-        let check = Check { partition: Arc::clone(partition), tiered: Arc::clone(tiered), wanted };
+        let check = Check::new(Arc::clone(partition), Arc::clone(tiered), wanted);
         match check.run_and_note(worker).await {
             Ok(false) => {}
             Ok(true) => return true,
-            // Only a check that has missed an object asks for the owner. The bucket may have been emptied.
-            Err(error @ (TierError::OwnerMissing { .. } | TierError::NotOwner(_) | TierError::TakeoverHeld)) => {
+            // The store has failed during the upload, or has lost its owner too.
+            Err(error) if check.has_missed.get() => {
                 check.note(
                     worker,
                     &Finding::Lost(Loss {
@@ -186,20 +186,29 @@ pub(super) fn may_keep_lost_records(worker: &Worker, log: LogId) -> bool {
             .is_some_and(|cluster| cluster.last_copies.borrow().iter().any(|it| it.contains(&log)))
 }
 
+/// The error that has ended the check of an old copy.
+pub(super) struct Unchecked {
+    pub(super) cause: TierError,
+    /// The store had lacked a record by then.
+    pub(super) has_missed: bool,
+}
+
 /// Uploads what the store has lost of a log that is no replica. Returns the first loss of which that keeps the last copy.
 pub(super) async fn of_old_copy(
     worker: &Worker,
     partition: &Arc<Partition>,
     tiered: &Arc<Tiered>,
-) -> Result<Option<Loss>, TierError> {
-    let mut first = None;
+) -> Result<Option<Loss>, Unchecked> {
+    let (mut first, mut has_missed) = (None, false);
     for wanted in partition.with_local(|local| tiered.log.checks_before_restart(local)) {
-        let check = Check { partition: Arc::clone(partition), tiered: Arc::clone(tiered), wanted };
-        match check.run(worker).await {
+        let check = Check::new(Arc::clone(partition), Arc::clone(tiered), wanted);
+        let result = check.run(worker).await;
+        has_missed |= check.has_missed.get();
+        match result {
             _ if !check.is_live(worker) => {}
             Ok(Finding::Lost(lost)) if check.last_copy_from(&lost).is_some() => first = first.or(Some(lost)),
             Ok(_) => {}
-            Err(error) => return first.map(Some).ok_or(error),
+            Err(cause) => return first.map(Some).ok_or(Unchecked { cause, has_missed }),
         }
     }
     Ok(first)
@@ -211,7 +220,7 @@ fn next_check(worker: &Worker, log: LogId) -> Option<Check> {
     let tiered = partition.tiered()?;
     let wanted = partition.with_local(|local| pending.next(&tiered.log, local, steady_ms()));
     all.extend((wanted.is_some() || !pending.is_idle()).then_some((log, pending)));
-    Some(Check { partition, tiered, wanted: wanted? })
+    Some(Check::new(partition, tiered, wanted?))
 }
 
 enum Finding {
@@ -225,9 +234,15 @@ struct Check {
     partition: Arc<Partition>,
     tiered: Arc<Tiered>,
     wanted: SegmentCheck,
+    /// The store has lacked a record, whatever has happened since.
+    has_missed: Cell<bool>,
 }
 
 impl Check {
+    fn new(partition: Arc<Partition>, tiered: Arc<Tiered>, wanted: SegmentCheck) -> Self {
+        Check { partition, tiered, wanted, has_missed: Cell::new(false) }
+    }
+
     /// A replica learns of a deletion before the image shows it, and an old copy never.
     fn is_live(&self, worker: &Worker) -> bool {
         let (segment, image) = (&self.wanted.segment, worker.manager.metadata.image());
@@ -282,6 +297,7 @@ impl Check {
 
     async fn run(&self, worker: &Worker) -> Result<Finding, TierError> {
         let Some(first) = self.look(worker).await?.filter(|_| self.is_live(worker)) else { return Ok(Finding::Intact) };
+        self.has_missed.set(true);
         // The rule that has archived an object would take its next upload too.
         if first.cause.is_archived() {
             return Ok(Finding::Lost(first));

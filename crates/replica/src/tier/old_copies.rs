@@ -7,15 +7,16 @@ use std::time::Duration;
 use chronik_state::metadata::configs::TopicSettings;
 use chronik_state::tier::recheck_ms;
 use chronik_tier::segment::TierError;
+use chronik_tier::{ErrorKind, StoreError};
 use tokio::time::sleep;
-use tracing::debug;
+use tracing::warn;
 
-use super::check::of_old_copy;
+use super::check::{Unchecked, of_old_copy};
 use super::losses::set_note;
 use super::status::{ROOT, TierWork};
 use super::thread::Worker;
 use crate::partition::Partition;
-use crate::partition::old_copies::OldCopy;
+use crate::partition::old_copies::{KeptUntil, OldCopy};
 use crate::tier_cache::Tiered;
 
 pub(super) async fn run(worker: Rc<Worker>) {
@@ -23,15 +24,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
     worker.manager.metadata.until_current().await;
     let mut failures = 0;
     loop {
-        let mut kept = None;
-        for copy in copies.unchecked() {
-            match check(&worker, copy).await {
-                Ok(None) => copies.note_checked(copy),
-                Ok(last_copy) => kept = kept.or(last_copy),
-                // The other work on the store reports an outage.
-                Err(error) => debug!(partition = %copy.1, "an old copy cannot be checked: {error}"),
-            }
-        }
+        let kept = check_all(&worker).await;
         worker.tier.board.note(ROOT, TierWork::Read, kept.as_ref());
         tokio::select! {
             () = copies.has_unchecked.notified() => failures = 0,
@@ -40,17 +33,63 @@ pub(super) async fn run(worker: Rc<Worker>) {
     }
 }
 
-/// Returns the reason why the copy has to stay.
-async fn check(worker: &Worker, (store, id): OldCopy) -> Result<Option<TierError>, TierError> {
+/// Returns the reason why a copy stays, preferably that of a last copy.
+async fn check_all(worker: &Worker) -> Option<TierError> {
+    let copies = &worker.manager.partitions.old_copies;
+    let (mut last_copy, mut unchecked, mut is_silent) = (None, None, false);
+    for (copy, until) in copies.unchecked() {
+        let (store, may_go) = (worker.manager.stores.at(copy.0), until == KeptUntil::FoundOrOutage);
+        let end_offset = || store.storage.log(copy.1).map(|log| log.log_end_offset());
+        let checked_end_offset = end_offset();
+        let checked = match may_go && is_silent {
+            // Each further check would wait for its timeout.
+            true => Err(Unchecked { cause: TierError::TimedOut, has_missed: false }),
+            false => check(worker, copy).await,
+        };
+        is_silent |= checked.as_ref().is_err_and(|error| is_outage(&error.cause));
+        // It has been a replica meanwhile.
+        if end_offset() != checked_end_offset {
+            continue;
+        }
+        let directory = store.storage.log(copy.1).map(|log| log.directory().display().to_string()).unwrap_or_default();
+        let until = match checked {
+            Ok(None) => KeptUntil::Now,
+            Err(Unchecked { cause, has_missed: false }) if may_go => {
+                warn!(partition = %copy.1, "the node deletes a removed replica without having found its records in the store: {cause}");
+                KeptUntil::Now
+            }
+            Ok(Some(cause)) => {
+                last_copy.get_or_insert(TierError::InOldCopy { directory, cause: Box::new(cause) });
+                KeptUntil::Found
+            }
+            Err(Unchecked { cause, .. }) => {
+                unchecked.get_or_insert(TierError::OldCopyUnchecked { directory, cause: Box::new(cause) });
+                KeptUntil::Found
+            }
+        };
+        // The command that empties a disk names these.
+        if until == KeptUntil::Found {
+            store.needed_copies.lock().insert(copy.1);
+        }
+        copies.keep(copy, until);
+    }
+    last_copy.or(unchecked)
+}
+
+fn is_outage(error: &TierError) -> bool {
+    matches!(error, TierError::TimedOut | TierError::Store(StoreError { kind: ErrorKind::Unavailable, .. }))
+}
+
+/// Returns the loss for which the copy has to stay.
+async fn check(worker: &Worker, (store, id): OldCopy) -> Result<Option<TierError>, Unchecked> {
     let (manager, image) = (&worker.manager, worker.manager.metadata.image());
     let (log, tiered) = (manager.stores.at(store).storage.log(id), Tiered::of(Some(&worker.tier.cache), &image, id));
     let (Some(log), Some(tiered), Some(topic)) = (log, tiered, image.topic_by_id(id.topic)) else { return Ok(None) };
-    let directory = log.directory().display().to_string();
     let settings =
         TopicSettings::resolve(&topic.configs, manager.live.load().layers(&image, &manager.config.node_id.to_string()));
     let partition = Partition::open(id, store, log, Arc::new(settings));
     partition.set_tiered(Some(Arc::clone(&tiered)));
     let Some(lost) = of_old_copy(worker, &partition, &tiered).await? else { return Ok(None) };
     set_note(worker, id, lost.offset, true).await;
-    Ok(Some(TierError::InOldCopy { directory, cause: Box::new(lost.cause) }))
+    Ok(Some(lost.cause))
 }

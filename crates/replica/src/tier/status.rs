@@ -176,8 +176,9 @@ impl Board {
         self.failures.lock().retain(|(log, work), failure| {
             // No success follows the failure of an upload whose records were deleted.
             let is_wanted = due.binary_search(log).is_ok() || (failure.is_local && uploading.contains(log));
-            // The next check of a loss can be minutes away, and its task ends the failure.
-            let is_shown = steady_ms() - failure.at_ms < FAILURE_SHOWN_MS || *work == TierWork::Check;
+            // The next check of a loss or of an old copy can be minutes away, and its task ends the failure.
+            let has_task = *work == TierWork::Check || (*log, *work) == (ROOT, TierWork::Read);
+            let is_shown = steady_ms() - failure.at_ms < FAILURE_SHOWN_MS || has_task;
             is_shown && (*work != TierWork::Upload || is_wanted)
         });
     }
@@ -217,7 +218,7 @@ impl TierManager {
         Some(status)
     }
 
-    /// Returns the hold of all deletions, a last copy in an old log, a missing segment of another node, or the failure to delete the objects of deleted topics.
+    /// Returns the hold of all deletions, an old log that stays, a missing segment of another node, or the failure to delete the objects of deleted topics.
     /// None of them belongs to a replica.
     pub fn topic_deletion_failure(&self) -> Option<String> {
         let board = &self.tier.as_ref()?.board;
@@ -229,5 +230,22 @@ impl TierManager {
 
     fn on_node(&self, text: &str) -> String {
         format!("node {}: {text}", self.config.node_id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_outlasts_the_pause_of_its_task() {
+        let (board, log) = (Board::default(), LogId { partition: 7, ..ROOT });
+        for (log, work) in [(ROOT, TierWork::Read), (log, TierWork::Check), (log, TierWork::Read)] {
+            board.note(log, work, Some(&TierError::PartialCopy));
+        }
+        board.failures.lock().values_mut().for_each(|failure| failure.at_ms -= FAILURE_SHOWN_MS);
+        board.expire(&BTreeSet::new());
+        let left = BTreeSet::from_iter(board.failures.lock().keys().copied());
+        assert!(left == BTreeSet::from([(ROOT, TierWork::Read), (log, TierWork::Check)]));
     }
 }

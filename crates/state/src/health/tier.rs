@@ -6,7 +6,7 @@ use alloc::string::String;
 use super::problems::{EXAMPLES_MAX, bytes_text, time_text};
 use super::{Examination, Problem, Severity};
 use crate::tier::copies::COPY_HAS_RUN;
-use crate::tier::{LACKS_SEGMENT_OF, MAY_BE_UPLOADED, MAY_HAVE_LAST_COPY};
+use crate::tier::{KEEPS_OLD_COPY, LACKS_SEGMENT_OF, MAY_BE_UPLOADED, MAY_HAVE_LAST_COPY};
 
 /// A shorter wait for an upload is ordinary work.
 const REPORTED_LAG_MS: u64 = 60_000;
@@ -32,15 +32,16 @@ impl Examination {
         }
     }
 
-    /// A node holds its deletions, misses the segment of another, or cannot delete the objects of topics that are no longer tiered.
+    /// A node holds its deletions, misses the segment of another, keeps an old log, or cannot delete the objects of topics that are no longer tiered.
     pub fn tier_deletion_fails(&mut self, error: &str) {
         match error.find(COPY_HAS_RUN) {
             // Only the metadata leader adds the advice for a takeover.
             Some(start) => self.tier_copy = self.tier_copy.take().max(Some(error[start..].into())),
             None if error.contains(LACKS_SEGMENT_OF) => _ = self.tier_misses.insert(error.into()),
             None => {
-                let name = if error.contains(MAY_HAVE_LAST_COPY) { "old copies" } else { "deleted topics" };
-                self.tiered.entry(name.into()).or_default().error = Some(error.into());
+                let name = if error.contains(KEEPS_OLD_COPY) { "old copies" } else { "deleted topics" };
+                let known = &mut self.tiered.entry(name.into()).or_default().error;
+                *known = known.take().into_iter().chain([error.into()]).min_by_key(|error| rank(error));
             }
         }
     }
@@ -97,4 +98,19 @@ pub(super) fn problem(examination: &Examination) -> Option<Problem> {
     };
     let examples = all.keys().take(EXAMPLES_MAX).cloned().collect();
     Some(Problem { severity, code, title, fix: fix.into(), count: all.len(), examples })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_last_copy_in_an_old_log_comes_before_an_unchecked_one() {
+        let (last, unchecked) = (format!("{KEEPS_OLD_COPY} a: {MAY_HAVE_LAST_COPY}"), format!("{KEEPS_OLD_COPY} b"));
+        let mut examination = Examination::new(Some(1), []);
+        [&unchecked, &last, &unchecked].into_iter().for_each(|error| examination.tier_deletion_fails(error));
+        let problem = problem(&examination).unwrap();
+        assert!(problem.title.ends_with(&last));
+        assert_eq!(problem.examples, ["old copies"]);
+    }
 }

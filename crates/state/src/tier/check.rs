@@ -16,6 +16,8 @@ pub const MAY_HAVE_LAST_COPY: &str = "may have the last copy";
 pub const MAY_BE_UPLOADED: &str = "A replica that has them uploads them again";
 /// The same for the error of a node that misses the segment of another.
 pub const LACKS_SEGMENT_OF: &str = "its store lacks the newest segment of";
+/// The same for the error of a node that keeps a log which is no replica any more.
+pub const KEEPS_OLD_COPY: &str = "the old copy in";
 /// The pause before a replica checks a lost segment again.
 pub const RECHECK_MS: i64 = 15_000;
 /// That pause doubles up to so many times while the replica fails to upload the segment, because each attempt reads all of it.

@@ -24,8 +24,8 @@ mod window;
 
 pub use catalog::{Catalog, Root, TierRecord};
 pub use check::{
-    LACKS_SEGMENT_OF, LocalCopy, MAY_BE_UPLOADED, MAY_HAVE_LAST_COPY, PendingChecks, RECHECK_MS, SegmentCheck,
-    recheck_ms,
+    KEEPS_OLD_COPY, LACKS_SEGMENT_OF, LocalCopy, MAY_BE_UPLOADED, MAY_HAVE_LAST_COPY, PendingChecks, RECHECK_MS,
+    SegmentCheck, recheck_ms,
 };
 pub use decide::{Action, Change, Outcome};
 pub use log::{SegmentId, TieredLog, TieredSegment};

@@ -15,7 +15,7 @@ mod upload_budget;
 
 use chronik_log::ReadError;
 use chronik_state::tier::owner::NotOwner;
-use chronik_state::tier::{LACKS_SEGMENT_OF, MAY_BE_UPLOADED, MAY_HAVE_LAST_COPY};
+use chronik_state::tier::{KEEPS_OLD_COPY, LACKS_SEGMENT_OF, MAY_BE_UPLOADED, MAY_HAVE_LAST_COPY};
 
 pub use check::{Loss, check, looks_whole};
 pub use cost::Cost;
@@ -48,8 +48,10 @@ pub enum TierError {
         with_intact(*.intact_offsets)
     )]
     Lost { loss: String, end_offset: i64, intact_offsets: i64 },
-    #[error("the old copy in {directory} stays, and is uploaded once that works: {cause}")]
+    #[error("{KEEPS_OLD_COPY} {directory} stays, and is uploaded once that works: {cause}")]
     InOldCopy { directory: String, cause: Box<TierError> },
+    #[error("{KEEPS_OLD_COPY} {directory} stays until the store has shown its records: {cause}")]
+    OldCopyUnchecked { directory: String, cause: Box<TierError> },
     #[error("{LACKS_SEGMENT_OF} node {leader} ({key})")]
     OfOtherNode { key: String, leader: i32 },
     #[error("it has only a part of their segment")]

@@ -1,0 +1,97 @@
+"""A move removes a running replica that has tiered records which its leader has deleted."""
+
+from harness import commands
+from harness.context import eventually
+from harness.members import ElasticCluster
+from harness.moves import reassign, wait_for_replicas
+from harness.node_log import wait_for_log
+from harness.registry import breadth, case
+from harness.store import S3, Directory
+from harness.tiering import EARLIEST_LOCAL, SEGMENT, TieredTopic, object_with, problem, value
+
+# No node lists the store after its start, so none notices a loss.
+cluster_case = case({"log.retention.check.interval.ms": "600000"}, nodes=3, only_chronik=True, timeout_s=400)
+LOST = 150
+
+
+def only_on_node_3(cx, store):
+    """Returns a topic whose first segments only node 3 keeps, and its file with the offset `LOST`."""
+    cluster = ElasticCluster(cx)
+    store.attach(*cluster.nodes)
+    cluster.start()
+    for node in 1, 2:
+        commands.run(cx, "setting", "set", "--broker", node, "log.local.retention.bytes=1")
+    topic = TieredTopic(cx, store, {"local.retention.bytes": None}, [1, 2, 3])
+    topic.write(4 * SEGMENT)
+    topic.until(EARLIEST_LOCAL, lambda offset: offset > LOST, timeout_s=90)
+
+    def files(node):
+        return [path for path in cluster[node].data_dir.glob(f"topics/{topic.id}/0/*.log") if int(path.stem) <= LOST]
+
+    eventually(lambda: not files(2), "the other follower deletes its records too", timeout_s=90)
+    cluster.wait_in_sync(topic.name)
+    return topic, max(files(3))
+
+
+def move(cx, topic, replicas):
+    reassign(cx.cluster[1], topic.name, replicas)
+    wait_for_replicas(cx.cluster, topic.name, replicas)
+
+
+def lose_and_refuse(store):
+    store.delete(object_with(store, LOST))
+    store.fail("forbidden", methods=("PUT",), path=".part")
+
+
+@cluster_case
+def a_removed_replica_uploads_what_nobody_has_missed_yet(cx):
+    topic, path = only_on_node_3(cx, store := Directory(cx))
+    store.delete(object_with(store, LOST))
+    move(cx, topic, [1, 2])
+    eventually(lambda: not path.exists(), "the node deletes its old log", timeout_s=90)
+    assert value(LOST) in store.read(object_with(store, LOST))
+    topic.check()
+
+
+@breadth
+@cluster_case
+def a_move_frees_the_disk_while_the_store_is_away(cx):
+    topic, path = only_on_node_3(cx, store := S3(cx))
+    store.fail("away")
+    move(cx, topic, [1, 2])
+    eventually(lambda: not path.exists(), "the node deletes its old log", timeout_s=200)
+    wait_for_log(cx.cluster[3], "without having found its records in the store")
+
+
+@breadth
+@cluster_case
+def a_last_copy_outlasts_an_outage_and_serves_the_returning_partition(cx):
+    topic, path = only_on_node_3(cx, store := S3(cx))
+    lose_and_refuse(store)
+    move(cx, topic, [1, 2])
+    node = cx.cluster[3]
+    eventually(lambda: "last copy" in problem(node, "TIER_FAILING"), "the status names the last copy", timeout_s=90)
+    store.fail("forbidden")
+    eventually(lambda: "stays until the store has shown" in node.log_tail(1000), "the next check fails", timeout_s=90)
+    assert path.exists()
+    topic.write(SEGMENT)
+    store.heal()
+    move(cx, topic, [1, 2, 3])
+    eventually(lambda: value(LOST) in topic.fetch(LOST)[1], "the node uploads the lost part", timeout_s=260)
+    topic.check()
+    eventually(lambda: "old copy" not in problem(node, "TIER_FAILING"), "the report of the old copy ends")
+
+
+@breadth
+@cluster_case
+def a_store_that_fails_after_a_miss_does_not_cost_the_last_copy(cx):
+    topic, path = only_on_node_3(cx, store := S3(cx))
+    store.delete(object_with(store, LOST))
+    # A node reads this object between a miss and its upload.
+    store.fail("forbidden", path="/owner")
+    move(cx, topic, [1, 2])
+    wait_for_log(cx.cluster[3], "stays until the store has shown")
+    assert path.exists()
+    store.heal()
+    eventually(lambda: not path.exists(), "the node deletes its old log", timeout_s=260)
+    topic.check()
