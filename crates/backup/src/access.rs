@@ -40,18 +40,14 @@ pub(super) async fn read_users(cluster: &Cluster) -> Result<Vec<Credential>, Err
 pub(super) async fn restore_users(cluster: &Cluster, saved: &[Credential]) -> Result<(), Error> {
     // The credentials of a user travel together, because the cluster leaves an existing user alone.
     for users in saved.chunk_by(|a, b| a.user == b.user).collect::<Vec<_>>().chunks(ITEMS_PER_REQUEST) {
-        let stored = |Credential { user, mechanism, iterations, salt, stored_key, server_key, .. }| StoredCredential {
-            user,
-            mechanism,
-            iterations,
-            salt,
-            stored_key,
-            server_key,
-            is_super_user: None,
-        };
-        import_users(cluster, users.concat().into_iter().map(stored).collect()).await?;
+        import_users(cluster, users.concat().iter().map(stored).collect()).await?;
     }
     Ok(())
+}
+
+pub(super) fn stored(saved: &Credential) -> StoredCredential {
+    let Credential { user, mechanism, iterations, salt, stored_key, server_key, .. } = saved.clone();
+    StoredCredential { user, mechanism, iterations, salt, stored_key, server_key, is_super_user: None }
 }
 
 /// Returns the saved users that the cluster lacks.

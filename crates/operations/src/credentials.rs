@@ -11,7 +11,7 @@ use chronik_client::messages::{
     DescribeUserScramCredentialsRequest,
 };
 use chronik_client::stored_users::{StoredCredential, StoredUsers};
-use chronik_client::{Cluster, ErrorCode, To, Topics, Versions, message};
+use chronik_client::{Cluster, ErrorCode, Sasl, To, Topics, Versions, message};
 use chronik_security::Secret;
 use chronik_security::sasl::Mechanism;
 use chronik_security::scram::{Hash, ITERATIONS, Verifier, new_salt};
@@ -57,6 +57,19 @@ pub async fn verifiers(cluster: &Cluster) -> Option<Verifiers> {
         verifiers.entry(user).or_default().push((hash, Verifier { salt, iterations, stored_key, server_key }));
     }
     Some(verifiers)
+}
+
+/// Returns whether `stored` is a credential of the client's own user, and has another password than the client.
+pub fn refuses_own_password(cluster: &Cluster, stored: &StoredCredential) -> bool {
+    let Some(Sasl::Plain { user, password } | Sasl::Scram { user, password, .. }) =
+        cluster.settings().security.sasl.as_deref()
+    else {
+        return false;
+    };
+    let hash = Hash::ALL.into_iter().find(|hash| *user == stored.user && *hash as i32 == stored.mechanism);
+    hash.is_some_and(|hash| {
+        Verifier::of_password(hash, password, &stored.salt, stored.iterations).stored_key != stored.stored_key
+    })
 }
 
 /// Returns the credentials for a new password. Without `mechanisms` a user keeps its own, and a new user gets all.

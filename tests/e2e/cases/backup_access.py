@@ -717,6 +717,21 @@ def a_recovery_keeps_the_denials_of_a_deleted_topic_and_the_cluster_closed(cx):
 
 
 @case(fresh=True, only_chronik=True)
+def a_recovery_opens_no_group_or_transactional_id_of_a_closed_cluster(cx):
+    security = start_secured(cx, acl={"enabled": True})
+    for line in "topic create pay", "acl add --user bob --operation Describe --cluster --topic * --group shop", "backup create":
+        run_as(cx, security, ADMIN, line)
+    destroy(cx, security.nodes)
+    cx.broker.tables["acl"]["allow_everyone_if_no_acl_found"] = True
+    cx.broker.start()
+    assert "use a group without ACLs, or use a transactional ID without ACLs" in refused(cx, security, "backup restore")
+    run_as(cx, security, ADMIN, "acl add --user ann --operation all --group *")
+    assert "--operation all --transactional-id '*'`" in refused(cx, security, "backup restore")
+    run_as(cx, security, ADMIN, "acl add --user ann --operation all --transactional-id *")
+    run_as(cx, security, ADMIN, "backup restore")
+
+
+@case(fresh=True, only_chronik=True)
 def the_journal_has_the_super_users_of_a_reload(cx):
     journal = Journal(cx, Directory(cx), restore_if_empty=True)
     security = Security(cx).attach(*journal.nodes, acl={"enabled": True, "super_users": "User:ANONYMOUS"})

@@ -113,8 +113,9 @@ def assert_closed(port, topic):
     equal(wire.fetch_from_replica(port, topic, 0, 0)[0], OFFSET_NOT_AVAILABLE)
 
 
-def run_as(cx, security, user, line, **options):
-    lines = "".join(f"{name}={value}\n" for name, value in security.librdkafka(user).items())
+def run_as(cx, security, user, line, password=None, **options):
+    settings = security.librdkafka(user) | ({"sasl.password": password} if password else {})
+    lines = "".join(f"{name}={value}\n" for name, value in settings.items())
     properties = write_private(cx.directory / f"{user}.properties", lines.encode())
     store = ["--store", cx.directory / "store"] if line.startswith("backup") else []
     return commands.run(cx, *line.split(), *store, "--client-config", properties, bootstrap=False, **options)

@@ -16,6 +16,7 @@ use chronik_units::text::{counted, harmless, listed};
 use super::maker::Maker;
 use super::readers;
 use super::skipped::has_skipped;
+use super::wider_access::WiderAccess;
 use crate::access::{missing_users, warn_of_unenforced};
 use crate::error::Error;
 use crate::hidden::denied_probes;
@@ -58,6 +59,7 @@ pub(super) async fn check(
     cluster: &Cluster,
     (summary, contents, maker): (&Summary, &Contents, Maker),
     (saved, live): (&Protection, &Live),
+    refusals: &mut WiderAccess,
     observer: &dyn Observer,
 ) -> Result<CopyAcls, Error> {
     let metadata = cluster.metadata(Topics::All).await?;
@@ -76,7 +78,7 @@ pub(super) async fn check(
         is_own: maker == Maker::ThisCluster,
         is_successor: matches!(maker, Maker::Predecessor { .. }),
     };
-    report(&comparison.exposures(&topics), options, summary, observer)?;
+    refusals.note(report(&comparison.exposures(&topics), options, summary, observer))?;
     // The restored ACLs may open topics that the user cannot see. In the own cluster, any further topic needs consent.
     let hidden = match maker == Maker::ThisCluster || contents.acls.is_empty() || mode.is_unknown() {
         true => Vec::new(),
@@ -87,13 +89,13 @@ pub(super) async fn check(
         !maker.has_shared_topics() && options.is_whole() && acls.is_empty() && resources.other_topics.is_empty();
     // An automatic restore finds no ACLs but those of its own earlier run.
     if !is_new && options.automatic_number.is_none() && !mode.is_unknown() {
-        check_grants(options, contents, acls, &resources, observer)?;
+        refusals.note(check_grants(options, contents, acls, &resources, observer))?;
         if !contents.users.is_empty() {
             let added = missing_users(cluster, &contents.users).await?;
             let later = acls.iter().filter(|acl| acl.permission == Permission::Allow && !saved.acls.contains(acl));
             let wider = later.filter(|acl| resources.needs_consent(acl));
             let admitted = BTreeSet::from_iter(wider.filter_map(|acl| acl.principal.strip_prefix("User:")));
-            check_users(options, &added, &admitted, maker, observer)?;
+            refusals.note(check_users(options, &added, &admitted, maker, observer))?;
         }
     }
     Ok(copies)
@@ -151,7 +153,7 @@ fn report(
     if refused.is_empty() {
         return Ok(());
     }
-    let lacks_acls = |exposure: &Exposure| exposure.barrier == Barrier::SavedAcls && exposure.cause >= Cause::NoAcl;
+    let lacks_acls = |exposure: &Exposure| exposure.barrier <= Barrier::Writers && exposure.cause >= Cause::NoAcl;
     if found.keys().any(lacks_acls) {
         if has_skipped(summary, Part::Acls) {
             fixes.push("or add --include acls, and --backup with a backup that has not skipped them");
@@ -159,7 +161,7 @@ fn report(
             fixes.push("or add --include acls to restore all saved ACLs, also those of other topics");
         }
     }
-    fixes.push("or accept the further readers with --allow-wider-access, or with --skip acls, which adds no ACL");
+    fixes.push("or accept that access with --allow-wider-access, or with --skip acls, which adds no ACL");
     Err(Error::WiderAccess { what: refused.join("; "), fix: fixes.join("\n") })
 }
 
@@ -167,6 +169,7 @@ fn describe(exposure: Exposure, exposed: &Exposed<'_>) -> String {
     let topics = listed("topic", &exposed.topics);
     let before = match exposure.barrier {
         Barrier::SavedAcls => format!("the saved ACLs limit the readers of {topics}"),
+        Barrier::Writers => format!("ACLs limit who writes to {topics} or deletes there"),
         Barrier::Original => format!("the old name of {topics} is closed to some users"),
         Barrier::Closed => format!("no saved ACL applies to {topics}, so only super users had access"),
         Barrier::PerhapsClosed => format!("no saved ACL applies to {topics}, so only super users may have had access"),
@@ -175,9 +178,11 @@ fn describe(exposure: Exposure, exposed: &Exposed<'_>) -> String {
     let further = format!("the ACLs here also allow Read to {principals}");
     let after = match exposure.cause {
         Cause::Unreadable => "reading today's ACLs needs Describe on the cluster",
-        Cause::Disabled => "this cluster checks no ACLs, so every client can read",
-        Cause::LogOnly => "this cluster has `acl.log_only`, so every client can read",
-        Cause::NoAcl => "no ACL applies here, so `acl.allow_everyone_if_no_acl_found` can admit every user",
+        Cause::Disabled => "this cluster checks no ACLs, so every client can read and write",
+        Cause::LogOnly => "this cluster has `acl.log_only`, so every client can read and write",
+        Cause::NoAcl => {
+            "no ACL applies here, so `acl.allow_everyone_if_no_acl_found` can admit every user where it is on"
+        }
         Cause::FurtherReaders => further.as_str(),
     };
     harmless(&format!("{before}, and {after}"))
@@ -191,7 +196,8 @@ fn remedy(cause: Cause) -> &'static str {
         }
         Cause::NoAcl => "have an administrator add ACLs for these names, and repeat the command",
         Cause::FurtherReaders => {
-            "have an administrator add ACLs for these names, with Read and Describe, or remove those of an earlier copy, and repeat the command"
+            "have an administrator deny Read on these names to those principals, and repeat the command. Their ACLs may be \
+             wildcards or prefixes, or those of an earlier copy, which can be removed. An ACL on the name with Read and Describe counts as meant"
         }
     }
 }

@@ -41,6 +41,7 @@ mod subjects;
 mod tail;
 mod topics;
 mod warnings;
+mod wider_access;
 
 use chronik_client::Cluster;
 use chronik_operations::configs::{BROKER, TEAM};
@@ -142,8 +143,6 @@ pub async fn run(
     }
     subjects::warn_of_validation(&contents.topics, observer);
     Box::pin(refusals::check(cluster, &contents, &live)).await?;
-    let copies =
-        Box::pin(exposure::check(options, cluster, (&summary, &contents, maker), (&saved, &live), observer)).await?;
     let restore = revocations::Restore {
         options,
         cluster,
@@ -154,7 +153,14 @@ pub async fn run(
         live: &live.protection,
         observer,
     };
-    Box::pin(restore.check(&last_states)).await?;
+    let mut wider = wider_access::WiderAccess::default();
+    let checks = async {
+        let (point, protections) = ((&summary, &contents, maker), (&saved, &live));
+        let copies = Box::pin(exposure::check(options, cluster, point, protections, &mut wider, observer)).await?;
+        Box::pin(restore.check(&last_states, &mut wider)).await.map(|()| copies)
+    };
+    let checked = checks.await;
+    let copies = wider.or(checked)?;
     let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
     foreign_ids.announce(observer);
     if options.transfer.dry_run {
@@ -208,6 +214,7 @@ pub async fn run(
         observer.remark(&format!(
             "note: the restore is not complete. Its topics stay closed to clients until the command is repeated{until}"
         ));
+        readers::warn_of_missing(&copies, observer);
     })?;
     summary.lacks.extend(lacks);
     Ok(Restored { manifest: Manifest { summary, contents }, part_bytes })

@@ -53,12 +53,30 @@ pub(super) fn plan(
         return Ok(CopyAcls::default());
     }
     remark("note", &denied, "the restore adds the ACLs that deny Read on the old name");
+    let (read, unread): (Vec<_>, Vec<_>) = bare.into_iter().partition(|copy| copies.admits_readers(copy));
     remark(
         "note",
-        &bare,
+        &read,
         "no ACL applies to the new name, so the restore adds ACLs that admit only the readers of the old one",
     );
+    remark(
+        "note",
+        &unread,
+        "this cluster has no reader of the old name yet, so the restore closes the new one by a denial. Add ACLs for its readers",
+    );
     Ok(copies)
+}
+
+/// Tells that an interrupted restore has not protected its copies.
+pub(super) fn warn_of_missing(copies: &CopyAcls, observer: &dyn Observer) {
+    let names = Vec::from_iter(BTreeSet::from_iter(copies.all().map(|acl| acl.name.as_str())));
+    if !names.is_empty() {
+        observer.remark(&harmless(&format!(
+            "warning: {}: the ACLs of the old name come in the last step. Before you open such a topic by hand, give it ACLs \
+             yourself, or users who may not read the original can read it",
+            listed("topic", &names)
+        )));
+    }
 }
 
 /// Returns the reason why the restore adds no ACLs.

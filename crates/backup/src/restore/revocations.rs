@@ -1,9 +1,11 @@
 //! Stops a restore after which a revoked login or permission would be valid, or a saved password would get all rights.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Topics};
 use chronik_operations::acls::known_acl;
+use chronik_operations::credentials::refuses_own_password;
+use chronik_state::access::acl::ResourceType;
 use chronik_state::backup::exposure::{AclMode, Protection};
 use chronik_state::backup::gains::{Gains, becomes_super_user};
 use chronik_tier::backup::{Contents, Summary};
@@ -11,6 +13,7 @@ use chronik_units::text::{harmless, listed};
 
 use super::last_state::{LastState, Standing, parts};
 use super::maker::Maker;
+use super::wider_access::WiderAccess;
 use crate::access;
 use crate::error::Error;
 use crate::gains::{self, describe, keys};
@@ -36,20 +39,30 @@ pub(super) struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    pub(super) async fn check(&self, last_states: &[LastState]) -> Result<(), Error> {
+    pub(super) async fn check(&self, last_states: &[LastState], refusals: &mut WiderAccess) -> Result<(), Error> {
         if !self.contents.users.is_empty() {
-            self.check_configured_users().await?;
+            self.check_configured_users(refusals).await?;
         }
         for last in last_states {
-            self.check_last_state(last).await?;
+            refusals.note(self.check_last_state(last).await)?;
         }
         if self.maker != Maker::ThisCluster && self.options.restores(Part::Acls) {
-            self.check_cluster_resource()?;
+            refusals.note(self.check_other_resources())?;
+            self.warn_of_stricter_mode();
         }
         if self.options.is_whole() {
-            Box::pin(self.check_remains()).await?;
+            refusals.note(Box::pin(self.check_remains()).await)?;
         }
         Ok(())
+    }
+
+    fn warn_of_stricter_mode(&self) {
+        let saved = self.contents.acl_mode;
+        if self.live.mode.locks_out(saved) {
+            let before =
+                if saved == AclMode::Open { "had `acl.allow_everyone_if_no_acl_found`" } else { "enforced no ACLs" };
+            self.warn(&format!("the saved cluster {before}, so this one may refuse its clients. Add ACLs for them"));
+        }
     }
 
     fn need_consent(&self, what: &str, fix: &str) -> Result<(), Error> {
@@ -65,14 +78,27 @@ impl Restore<'_> {
         Protection { acls: self.live.acls.clone().with(saved.acls.iter().filter_map(known_acl)), mode: self.live.mode }
     }
 
-    /// The ACLs of the topics protect nothing if every user may change them.
-    fn check_cluster_resource(&self) -> Result<(), Error> {
-        if self.contents.acl_mode != AclMode::Closed || !self.with_live(self.contents).opens_cluster() {
+    /// The ACLs of the topics protect nothing if every user may change them, and little if any may move offsets or fence producers.
+    fn check_other_resources(&self) -> Result<(), Error> {
+        let open = self.with_live(self.contents).open_kinds();
+        if self.contents.acl_mode != AclMode::Closed || open.is_empty() {
             return Ok(());
         }
+        let words = |kind: &ResourceType| match kind {
+            ResourceType::Cluster => ("change the saved cluster and its ACLs", "--cluster"),
+            ResourceType::Group => ("use a group without ACLs", "--group '*'"),
+            _ => ("use a transactional ID without ACLs", "--transactional-id '*'"),
+        };
+        let (actions, options): (Vec<_>, Vec<_>) = open.iter().map(words).unzip();
+        let (actions, options) = (actions.join(", or "), options.join(" "));
         self.need_consent(
-            "only super users could change the saved cluster and its ACLs, and `acl.allow_everyone_if_no_acl_found` lets every user do so here",
-            &format!("switch that setting off, or add an ACL for the cluster, and repeat the command\nor add {CONSENT}"),
+            &format!(
+                "only super users could {actions}, and `acl.allow_everyone_if_no_acl_found` lets every user do so here"
+            ),
+            &format!(
+                "switch that setting off, and repeat the command\n\
+                 or first run `chronik-server acl add --user ADMIN --operation all {options}`\nor add {CONSENT}"
+            ),
         )
     }
 
@@ -81,7 +107,7 @@ impl Restore<'_> {
     }
 
     /// Looks at the saved users that the cluster knows only from its configuration.
-    async fn check_configured_users(&self) -> Result<(), Error> {
+    async fn check_configured_users(&self, refusals: &mut WiderAccess) -> Result<(), Error> {
         let (cluster, saved) = (self.cluster, &self.contents.users);
         let configured = patiently(cluster, async || access::configured_users(cluster, saved).await).await?;
         // Without ACLs, every user had all rights.
@@ -99,8 +125,22 @@ impl Restore<'_> {
                 "store a new password with `chronik-server user add`, which a restore keeps, and repeat the command\n\
                  or add {CONSENT} if the holders of the saved password may have all rights"
             );
-            self.need_consent(&what, &fix)?;
+            refusals.note(self.need_consent(&what, &fix))?;
         }
+        let mut replacing = saved.iter().filter(|credential| configured.contains_key(credential.user.as_str()));
+        if let Some(own) = replacing.find(|credential| refuses_own_password(cluster, &access::stored(credential))) {
+            let what = format!(
+                "the saved password of user `{}` would replace the one that this command logs in with, so only its holders could \
+                 continue the restore or use that account",
+                own.user
+            );
+            let fix = format!(
+                "store today's password with `chronik-server user add`, which a restore keeps, and repeat the command\n\
+                 or add {CONSENT} if you have the saved password, and log in with that from then on"
+            );
+            refusals.note(self.need_consent(&what, &fix))?;
+        }
+        self.warn_of_lost_super_users(&configured).await?;
         // The saved password may have replaced the one in the file on purpose, so the restore cannot choose between them.
         let others = Vec::from_iter(configured.into_keys().filter(|user| !raised.contains(user)));
         if !others.is_empty() {
@@ -111,6 +151,25 @@ impl Restore<'_> {
                  The saved one then applies: change it with `user passwd`, or remove it with `user delete`",
                 listed("user", &others)
             )));
+        }
+        Ok(())
+    }
+
+    /// Names the saved super users that this cluster gets as ordinary ones.
+    async fn warn_of_lost_super_users(&self, configured: &BTreeMap<&str, Option<bool>>) -> Result<(), Error> {
+        let mut saved = self.contents.users.clone();
+        saved.retain(|it| {
+            it.is_super_user == Some(true) && configured.get(it.user.as_str()).is_none_or(|is| *is == Some(false))
+        });
+        if saved.is_empty() || self.live.mode < AclMode::Open || self.maker == Maker::ThisCluster {
+            return Ok(());
+        }
+        let lost = patiently(self.cluster, async || access::missing_users(self.cluster, &saved).await).await?;
+        if !lost.is_empty() {
+            let users = listed("user", &lost);
+            self.warn(&format!(
+                "the saved cluster gave all rights to {users}, and this one may not. Add ACLs, or set `acl.super_users`"
+            ));
         }
         Ok(())
     }

@@ -75,6 +75,8 @@ pub struct Exposure {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Barrier {
     SavedAcls,
+    /// Its ACLs let every user read it, but not write to it or change it.
+    Writers,
     /// Today's ACLs of the old name, for a copy.
     Original,
     /// It had no ACL in a closed cluster.
@@ -119,6 +121,11 @@ impl AclMode {
         if self.is_unenforced() { previous } else { self.max(previous) }
     }
 
+    /// Returns whether this mode surely refuses clients that `saved` admitted without an ACL.
+    pub fn locks_out(self, saved: AclMode) -> bool {
+        (saved.is_unenforced() && self >= AclMode::Open) || (saved, self) == (AclMode::Open, AclMode::Closed)
+    }
+
     /// Returns whether the ACLs are known to keep no client out.
     pub fn is_unenforced(self) -> bool {
         matches!(self, AclMode::Disabled | AclMode::LogOnly)
@@ -126,6 +133,14 @@ impl AclMode {
 }
 
 impl Protection {
+    /// Returns the kinds of resources besides topics of which some admit every user. A backup does not know all their names.
+    pub fn open_kinds(&self) -> Vec<ResourceType> {
+        let named = [Resource::Group(WILDCARD), Resource::TransactionalId(WILDCARD)].into_iter();
+        let is_covered = |all| self.acls.of_resource(all).any(|acl| acl.pattern_type == PatternType::Literal);
+        let open = named.filter(|all| self.mode == AclMode::Open && !is_covered(*all));
+        self.opens_cluster().then_some(Resource::Cluster).into_iter().chain(open).map(Resource::resource_type).collect()
+    }
+
     /// Returns whether an ACL names the cluster itself.
     pub fn has_cluster_acl(&self) -> bool {
         self.acls.of_resource(Resource::Cluster).next().is_some()
@@ -138,7 +153,7 @@ impl Protection {
 }
 
 impl<'a> Comparison<'a> {
-    /// Returns the topics that get more readers, or may get them.
+    /// Returns the topics that get more readers or lose the effect of their ACLs, or may do so.
     pub fn exposures(&self, topics: &[RestoredTopic<'a>]) -> BTreeMap<Exposure, Exposed<'a>> {
         let mut found = BTreeMap::<Exposure, Exposed<'a>>::new();
         let again = Vec::from_iter(topics.iter().filter_map(|topic| self.beside_old_name(topic)));
@@ -232,11 +247,12 @@ impl Resources<'_> {
     }
 }
 
-/// Returns none if every user could read the topic.
+/// Returns none if every user had all rights to the topic.
 fn barrier(topic: &RestoredTopic<'_>, before: &Protection, readers: &Readers<'_>) -> Option<Barrier> {
     let unless_copy = |barrier| if topic.namesake == Namesake::Original { Barrier::Original } else { barrier };
     match before.mode {
-        _ if readers.admits_everyone() => None,
+        _ if readers.limits_nothing => None,
+        _ if readers.admits_everyone() => Some(Barrier::Writers),
         _ if readers.has_acls => Some(unless_copy(Barrier::SavedAcls)),
         _ if topic.is_registry => None,
         AclMode::Closed => Some(unless_copy(Barrier::Closed)),

@@ -28,6 +28,8 @@ pub struct CopyAcls {
 pub(super) struct Readers<'a> {
     /// An ACL of any operation applies to the topic.
     pub(super) has_acls: bool,
+    /// The ACLs allow every operation to every client.
+    pub(super) limits_nothing: bool,
     acls: Vec<&'a Acl>,
     /// Their permissions, principals and hosts.
     keys: BTreeSet<(Permission, &'a str, &'a str)>,
@@ -48,6 +50,11 @@ impl CopyAcls {
             self.first.extend(first);
         }
         self.denials.extend(denials);
+    }
+
+    /// Returns whether the further ACLs of a bare copy admit a reader.
+    pub fn admits_readers(&self, copy: &str) -> bool {
+        self.first.iter().any(|acl| acl.name == copy && acl.permission == Permission::Allow)
     }
 
     /// Returns the denials first, so that an interrupted restore allows no more than a complete one.
@@ -71,8 +78,11 @@ pub fn topic_acl(topic: &str, permission: Permission, operation: Operation, prin
 
 impl<'a> Readers<'a> {
     pub(super) fn of(acls: &'a Acls, topic: &'a str) -> Readers<'a> {
-        let mut readers = Readers::default();
-        for acl in acls.of_resource(Resource::Topic(topic)) {
+        let (mut readers, all) = (Readers::default(), || acls.of_resource(Resource::Topic(topic)));
+        let is_total =
+            |acl: &Acl| acl.operation == Operation::All && acl.principal == ALL_PRINCIPALS && acl.host == WILDCARD;
+        readers.limits_nothing = all().all(|acl| acl.permission == Permission::Allow) && all().any(is_total);
+        for acl in all() {
             readers.has_acls = true;
             if matches!(acl.operation, Operation::Read | Operation::All) {
                 readers.acls.push(acl);

@@ -141,3 +141,23 @@ fn a_weak_or_silent_node_takes_no_protection_away() {
     assert_eq!(AclMode::Disabled.with_silent_node(AclMode::Unknown), AclMode::Unknown);
     assert_eq!(AclMode::Open.with_silent_node(AclMode::Closed), AclMode::Closed);
 }
+
+#[test]
+fn only_a_wildcard_closes_all_groups_or_transactional_ids_of_an_open_cluster() {
+    use ResourceType::{Cluster, Group, TransactionalId};
+    let on = |resource_type, name| Acl { resource_type, ..read(Allow, "User:ann", name) };
+    let (groups, some_ids) = (on(Group, WILDCARD), on(TransactionalId, "*+"));
+    assert_eq!(protection(AclMode::Open, &[]).open_kinds(), [Cluster, Group, TransactionalId]);
+    assert_eq!(protection(AclMode::Open, &[&groups, &some_ids]).open_kinds(), [Cluster, TransactionalId]);
+    assert_eq!(protection(AclMode::Closed, &[]).open_kinds(), []);
+}
+
+#[test]
+fn a_topic_that_all_may_read_keeps_its_other_limits() {
+    let public = read(Allow, "User:*", "pay");
+    let (saved, total) = (protection(AclMode::Closed, &[&public]), Acl { operation: Operation::All, ..public.clone() });
+    assert_eq!(causes(&saved, &protection(AclMode::LogOnly, &[&public]), PAY), [(Cause::LogOnly, true)]);
+    assert_eq!(causes(&saved, &protection(AclMode::Open, &[]), PAY), [(Cause::NoAcl, true)]);
+    assert!(causes(&saved, &protection(AclMode::Closed, &[&read(Allow, "User:ann", "*")]), PAY).is_empty());
+    assert!(causes(&protection(AclMode::Closed, &[&total]), &protection(AclMode::Open, &[]), PAY).is_empty());
+}
