@@ -104,3 +104,22 @@ fn the_write_ahead_log_gives_its_space_to_a_paused_replica() {
     let files = disk.files_below(Path::new("/data/wal"));
     assert!(files.len() <= 4, "{files:?}");
 }
+
+#[test]
+fn an_idle_store_gives_its_surplus_files_to_a_paused_replica() {
+    let disk = SimDisk::new(Random::new(1));
+    let options = StorageOptions { checkpoint_distance_is_fixed: false, checkpoint_logs: 4, ..options(FILE_BYTES) };
+    let storage = Storage::open(Arc::new(disk.clone()), options, 1).unwrap().0;
+    let log = storage.create(LogId { topic: TopicId([7; 16]), partition: 0 }, LogConfig::default()).unwrap();
+    for _ in 0..300 {
+        append(&storage, &log);
+        storage.upkeep(1, false).unwrap();
+    }
+    storage.upkeep(1, true).unwrap();
+    // Another program fills the disk.
+    disk.set_faults(Faults { capacity: Some(disk.used_bytes() + RESERVE_BYTES + FILE_BYTES), ..Faults::default() });
+    storage.flush_step(1, false).unwrap();
+    assert!(log.lacks_catch_up_space(CatchUp::Spare));
+    storage.flush_step(1, false).unwrap();
+    assert!(!log.lacks_catch_up_space(CatchUp::Spare), "{:?}", disk.files_below(Path::new("/data/wal")));
+}

@@ -53,6 +53,10 @@ impl Storage {
     fn do_step(&self, now_ms: TimestampMs, drain: bool) -> Result<bool, UpkeepError> {
         self.check_space();
         let shared = &self.shared;
+        // A paused replica causes no checkpoint, which would remove them.
+        if shared.is_nearly_full() {
+            shared.wal.trim_spares(0)?;
+        }
         shared.pool.prepare();
         let zeros = ZEROS_FACTOR * shared.options.step_bytes_min;
         let has_more_zeros = shared.wants_spare(drain) && !shared.wal.prepare_some(zeros, shared.has_space_for_spare())?;

@@ -63,14 +63,16 @@ impl Shared {
     /// Returns whether the write-ahead log may take a file before an append needs it. That leaves the reserve whole.
     pub(crate) fn has_space_for_spare(&self) -> bool {
         let (reserve_bytes, file_bytes) = (self.options.disk_reserve_bytes, self.options.wal_file_bytes);
-        // With a smaller reserve, only a failed attempt shows that the disk is full.
         let beyond_reserve_bytes =
             self.left_bytes().saturating_sub(reserve_bytes).min(self.free_bytes.load(Ordering::Relaxed));
-        reserve_bytes < file_bytes || beyond_reserve_bytes >= file_bytes
+        // An append does not wait for the zeros of a file, and takes another.
+        let files = 1 + u64::from(self.wal.is_running_out());
+        // With a smaller reserve, only a failed attempt shows that the disk is full.
+        reserve_bytes < file_bytes || beyond_reserve_bytes >= files * file_bytes
     }
 
     /// Returns whether the disk of the segments or that of the write-ahead log has no more than the margin of a catch-up.
-    pub(super) fn is_nearly_full(&self) -> bool {
+    pub(crate) fn is_nearly_full(&self) -> bool {
         let (reserve_bytes, file_bytes) = (self.options.disk_reserve_bytes, self.options.wal_file_bytes);
         let free_bytes = self.free_bytes.load(Ordering::Relaxed).saturating_add(reserve_bytes);
         free_bytes.min(self.left_bytes()) <= CatchUp::Spare.floor_bytes(reserve_bytes, file_bytes)
