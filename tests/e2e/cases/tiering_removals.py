@@ -95,3 +95,15 @@ def a_store_that_fails_after_a_miss_does_not_cost_the_last_copy(cx):
     store.heal()
     eventually(lambda: not path.exists(), "the node deletes its old log", timeout_s=260)
     topic.check()
+
+
+@breadth
+@cluster_case
+def one_object_that_fails_is_no_outage(cx):
+    topic, path = only_on_node_3(cx, store := S3(cx))
+    store.fail("forbidden", path=object_with(store, LOST).rsplit("/", 1)[0])
+    move(cx, topic, [1, 2])
+    wait_for_log(cx.cluster[3], "stays until the store has shown")
+    assert path.exists()
+    store.heal()
+    eventually(lambda: not path.exists(), "the node deletes its old log", timeout_s=260)

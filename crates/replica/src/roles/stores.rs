@@ -130,7 +130,7 @@ impl ReplicaManager {
         let is_needed = held_copy(old, id, partition).may_exceed(present.as_ref());
         if is_needed {
             old.needed_copies.lock().insert(id);
-        } else {
+        } else if !self.partitions.old_copies.contains((old.index, id)) {
             old.needed_copies.lock().remove(&id);
         }
         is_needed

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use chronik_state::metadata::configs::TopicSettings;
 use chronik_state::tier::recheck_ms;
-use chronik_tier::segment::TierError;
-use chronik_tier::{ErrorKind, StoreError};
+use chronik_tier::ErrorKind;
+use chronik_tier::segment::{TierError, names};
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::check::{Unchecked, of_old_copy};
+use super::check::{Unchecked, may_keep_lost_records, of_old_copy};
 use super::losses::set_note;
 use super::status::{ROOT, TierWork};
 use super::thread::Worker;
@@ -36,17 +36,23 @@ pub(super) async fn run(worker: Rc<Worker>) {
 /// Returns the reason why a copy stays, preferably that of a last copy.
 async fn check_all(worker: &Worker) -> Option<TierError> {
     let copies = &worker.manager.partitions.old_copies;
-    let (mut last_copy, mut unchecked, mut is_silent) = (None, None, false);
+    let (mut last_copy, mut unchecked, mut outage) = (None, None, None::<String>);
     for (copy, until) in copies.unchecked() {
-        let (store, may_go) = (worker.manager.stores.at(copy.0), until == KeptUntil::FoundOrOutage);
+        let store = worker.manager.stores.at(copy.0);
+        let may_go = until == KeptUntil::FoundOrOutage && !may_keep_lost_records(worker, copy.1);
         let end_offset = || store.storage.log(copy.1).map(|log| log.log_end_offset());
         let checked_end_offset = end_offset();
-        let checked = match may_go && is_silent {
+        let checked = match outage.clone() {
             // Each further check would wait for its timeout.
-            true => Err(Unchecked { cause: TierError::TimedOut, has_missed: false }),
-            false => check(worker, copy).await,
+            Some(cause) => Err(cause),
+            None => match check(worker, copy).await {
+                Ok(lost) => Ok(lost),
+                Err(Unchecked { cause, has_missed }) => {
+                    outage = (!has_missed && is_store_down(worker).await).then(|| cause.to_string());
+                    Err(cause.to_string())
+                }
+            },
         };
-        is_silent |= checked.as_ref().is_err_and(|error| is_outage(&error.cause));
         // It has been a replica meanwhile.
         if end_offset() != checked_end_offset {
             continue;
@@ -54,7 +60,7 @@ async fn check_all(worker: &Worker) -> Option<TierError> {
         let directory = store.storage.log(copy.1).map(|log| log.directory().display().to_string()).unwrap_or_default();
         let until = match checked {
             Ok(None) => KeptUntil::Now,
-            Err(Unchecked { cause, has_missed: false }) if may_go => {
+            Err(cause) if may_go && outage.is_some() => {
                 warn!(partition = %copy.1, "the node deletes a removed replica without having found its records in the store: {cause}");
                 KeptUntil::Now
             }
@@ -62,8 +68,8 @@ async fn check_all(worker: &Worker) -> Option<TierError> {
                 last_copy.get_or_insert(TierError::InOldCopy { directory, cause: Box::new(cause) });
                 KeptUntil::Found
             }
-            Err(Unchecked { cause, .. }) => {
-                unchecked.get_or_insert(TierError::OldCopyUnchecked { directory, cause: Box::new(cause) });
+            Err(cause) => {
+                unchecked.get_or_insert(TierError::OldCopyUnchecked { directory, cause });
                 KeptUntil::Found
             }
         };
@@ -76,8 +82,10 @@ async fn check_all(worker: &Worker) -> Option<TierError> {
     last_copy.or(unchecked)
 }
 
-fn is_outage(error: &TierError) -> bool {
-    matches!(error, TierError::TimedOut | TierError::Store(StoreError { kind: ErrorKind::Unavailable, .. }))
+/// Tells an outage from the failure of one object, of which the copy may have the only readable records.
+async fn is_store_down(worker: &Worker) -> bool {
+    let Some(key) = names::owner(worker.manager.metadata.image().tier()) else { return false };
+    worker.store.read(&key).await.is_err_and(|error| error.kind != ErrorKind::NotFound)
 }
 
 /// Returns the loss for which the copy has to stay.

@@ -51,7 +51,7 @@ pub enum TierError {
     #[error("{KEEPS_OLD_COPY} {directory} stays, and is uploaded once that works: {cause}")]
     InOldCopy { directory: String, cause: Box<TierError> },
     #[error("{KEEPS_OLD_COPY} {directory} stays until the store has shown its records: {cause}")]
-    OldCopyUnchecked { directory: String, cause: Box<TierError> },
+    OldCopyUnchecked { directory: String, cause: String },
     #[error("{LACKS_SEGMENT_OF} node {leader} ({key})")]
     OfOtherNode { key: String, leader: i32 },
     #[error("it has only a part of their segment")]
