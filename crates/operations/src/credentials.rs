@@ -59,17 +59,22 @@ pub async fn verifiers(cluster: &Cluster) -> Option<Verifiers> {
     Some(verifiers)
 }
 
-/// Returns whether `stored` is a credential of the client's own user, and has another password than the client.
-pub fn refuses_own_password(cluster: &Cluster, stored: &StoredCredential) -> bool {
-    let Some(Sasl::Plain { user, password } | Sasl::Scram { user, password, .. }) =
-        cluster.settings().security.sasl.as_deref()
-    else {
-        return false;
+/// Returns the client's own user if `stored` has credentials of it with another password, or none for its mechanism.
+pub fn locked_out_user<'a>(cluster: &'a Cluster, stored: &[StoredCredential]) -> Option<&'a str> {
+    let (user, password, needed) = match cluster.settings().security.sasl.as_deref()? {
+        Sasl::Plain { user, password } => (user, password, None),
+        Sasl::Scram { user, password, hash, .. } => (user, password, Some(*hash as i32)),
+        Sasl::OauthBearer { .. } => return None,
     };
-    let hash = Hash::ALL.into_iter().find(|hash| *user == stored.user && *hash as i32 == stored.mechanism);
-    hash.is_some_and(|hash| {
-        Verifier::of_password(hash, password, &stored.salt, stored.iterations).stored_key != stored.stored_key
-    })
+    let own = Vec::from_iter(stored.iter().filter(|credential| credential.user == *user));
+    let admits = |stored: &&StoredCredential| {
+        Hash::ALL.into_iter().find(|hash| *hash as i32 == stored.mechanism).is_some_and(|hash| {
+            Verifier::of_password(hash, password, &stored.salt, stored.iterations).stored_key == stored.stored_key
+        })
+    };
+    let has_mechanism = own.iter().any(|stored| needed.is_none_or(|needed| needed == stored.mechanism));
+    let is_admitted = own.is_empty() || (has_mechanism && own.iter().all(admits));
+    (!is_admitted).then_some(user)
 }
 
 /// Returns the credentials for a new password. Without `mechanisms` a user keeps its own, and a new user gets all.

@@ -94,3 +94,17 @@ def a_copy_is_told_which_acls_it_lacks(cx):
             chunk.unlink()
     error = run_as(cx, security, ADMIN, "backup restore pay --prefix y.", code=1).error
     assert "warning: topic `y.pay`: the ACLs of the old name come in the last step" in error, error
+
+
+@node_case
+def a_restore_by_name_keeps_its_groups_closed(cx):
+    security = start_secured(cx, acl=CLOSED)
+    run_all(cx, security, "topic create pay")
+    run_as(cx, security, ADMIN, "produce pay", stdin="a\n")
+    run_all(cx, security, "consume pay --group shop --from start -n 1", "backup create")
+    begin_again(cx, security, OPEN)
+    run_all(cx, security, "acl add --user ingest --operation Write --topic *")
+    assert "limited who uses group `shop`" in refusal(cx, security, "backup restore pay")
+    run_all(cx, security, "acl add --user shop --operation Read --group shop")
+    error = run_as(cx, security, ADMIN, "backup restore pay").error
+    assert "also let principal `User:ingest` write" in error, error

@@ -67,7 +67,7 @@ pub(super) async fn check(
     let topics = Vec::from_iter(contents.topics.iter().map(|topic| restored_topic(topic, &metadata, is_own)));
     let Protection { acls, mode } = &live.protection;
     let merged = acls.clone().with(contents.acls.iter().filter_map(known_acl));
-    let copies = readers::plan(options, &topics, live, &merged, observer)?;
+    let copies = readers::plan(options, &topics, live, &merged, refusals, observer)?;
     let restored = Protection { acls: merged.with(copies.all().cloned()), mode: *mode };
     let originals = Protection { mode: live.strictest_mode, ..restored.clone() };
     let comparison = Comparison {
@@ -153,7 +153,12 @@ fn report(
     if refused.is_empty() {
         return Ok(());
     }
-    let lacks_acls = |exposure: &Exposure| exposure.barrier <= Barrier::Writers && exposure.cause >= Cause::NoAcl;
+    let lacks_acls = |exposure: &Exposure| {
+        let has_old_name =
+            exposure.barrier == Barrier::Writers && options.rename.is_empty() && options.prefix.is_none();
+        (exposure.barrier == Barrier::SavedAcls || has_old_name)
+            && matches!(exposure.cause, Cause::NoAcl | Cause::FurtherReaders)
+    };
     if found.keys().any(lacks_acls) {
         if has_skipped(summary, Part::Acls) {
             fixes.push("or add --include acls, and --backup with a backup that has not skipped them");
@@ -168,14 +173,18 @@ fn report(
 fn describe(exposure: Exposure, exposed: &Exposed<'_>) -> String {
     let topics = listed("topic", &exposed.topics);
     let before = match exposure.barrier {
+        _ if exposure.cause == Cause::FurtherWriters => format!("the saved cluster limited the writers of {topics}"),
         Barrier::SavedAcls => format!("the saved ACLs limit the readers of {topics}"),
-        Barrier::Writers => format!("ACLs limit who writes to {topics} or deletes there"),
+        Barrier::Writers => format!("ACLs limit who writes to {topics} or changes it"),
         Barrier::Original => format!("the old name of {topics} is closed to some users"),
         Barrier::Closed => format!("no saved ACL applies to {topics}, so only super users had access"),
         Barrier::PerhapsClosed => format!("no saved ACL applies to {topics}, so only super users may have had access"),
     };
     let principals = listed("principal", &Vec::from_iter(exposed.principals.iter().copied()));
-    let further = format!("the ACLs here also allow Read to {principals}");
+    let further = match exposure.cause {
+        Cause::FurtherWriters => format!("the ACLs here also let {principals} write, delete or alter there"),
+        _ => format!("the ACLs here also allow Read to {principals}"),
+    };
     let after = match exposure.cause {
         Cause::Unreadable => "reading today's ACLs needs Describe on the cluster",
         Cause::Disabled => "this cluster checks no ACLs, so every client can read and write",
@@ -183,7 +192,7 @@ fn describe(exposure: Exposure, exposed: &Exposed<'_>) -> String {
         Cause::NoAcl => {
             "no ACL applies here, so `acl.allow_everyone_if_no_acl_found` can admit every user where it is on"
         }
-        Cause::FurtherReaders => further.as_str(),
+        Cause::FurtherReaders | Cause::FurtherWriters => further.as_str(),
     };
     harmless(&format!("{before}, and {after}"))
 }
@@ -195,9 +204,9 @@ fn remedy(cause: Cause) -> &'static str {
             "set `acl.enabled` without `acl.log_only` on all nodes, and repeat the command"
         }
         Cause::NoAcl => "have an administrator add ACLs for these names, and repeat the command",
-        Cause::FurtherReaders => {
-            "have an administrator deny Read on these names to those principals, and repeat the command. Their ACLs may be \
-             wildcards or prefixes, or those of an earlier copy, which can be removed. An ACL on the name with Read and Describe counts as meant"
+        Cause::FurtherReaders | Cause::FurtherWriters => {
+            "have an administrator deny Read on these names to those principals, and repeat the command. If an earlier \
+             copy has left their ACLs, remove those, or keep them by allowing Describe too"
         }
     }
 }

@@ -202,7 +202,8 @@ impl Doubt<'_> {
                 if is_by_hand {
                     self.observer.remark(
                         "note: the restore needs the last saved users and ACLs to find revocations. If the store keeps \
-                         failing to show them, add --allow-wider-access",
+                         failing to show them, add --allow-wider-access. That accepts all other wider access too, so read the \
+                         warnings of a --dry-run first",
                     );
                 }
                 Err(error.into())

@@ -96,7 +96,7 @@ pub async fn run(
     let found =
         Box::pin(last_state::find((&summary, &contents), (access, point), options, repository, observer)).await?;
     let is_continued = Box::pin(topics::have_begun(cluster, &contents.topics)).await?;
-    let (mut last_states, mode) = (Vec::new(), live.protection.mode);
+    let (mut last_states, mode, mut last_mode) = (Vec::new(), live.protection.mode, saved.mode);
     for last in found {
         // The first run may have wanted the last point, which is an earlier one by now.
         let takes_last = async || last.is_continued(&contents, (cluster, mode), options.allow_wider_access).await;
@@ -109,6 +109,7 @@ pub async fn run(
         last.replace(&mut contents, mode, observer);
         if last.part == Part::Acls {
             saved = saved_in(&contents);
+            last_mode = if last.contents.acl_mode.is_unknown() { saved.mode } else { last.contents.acl_mode };
         }
     }
     exposure::fit_acls(options, &mut contents, &live, observer)?;
@@ -150,6 +151,8 @@ pub async fn run(
         contents: &contents,
         maker,
         is_continued,
+        saved: &saved,
+        last_mode,
         live: &live.protection,
         observer,
     };

@@ -11,6 +11,7 @@ use chronik_state::backup::readers::{CopyAcls, topic_acl};
 use chronik_tier::backup::Topic;
 use chronik_units::text::{harmless, listed};
 
+use super::wider_access::WiderAccess;
 use crate::configs;
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
@@ -24,6 +25,7 @@ pub(super) fn plan(
     topics: &[RestoredTopic<'_>],
     live: &Live,
     merged: &Acls,
+    refusals: &mut WiderAccess,
     observer: &dyn Observer,
 ) -> Result<CopyAcls, Error> {
     let renamed = Vec::from_iter(topics.iter().filter(|topic| topic.name != topic.saved_name));
@@ -33,7 +35,7 @@ pub(super) fn plan(
     }
     if live.protection.mode.is_unknown() {
         let names = Vec::from_iter(renamed.iter().map(|topic| topic.name));
-        return check_unseen(options, &listed("topic", &names), observer).map(|()| copies);
+        return refusals.note(check_unseen(options, &listed("topic", &names), observer)).map(|()| copies);
     }
     for topic in renamed {
         copies.add(&live.protection.acls, merged, topic.saved_name, topic.name);

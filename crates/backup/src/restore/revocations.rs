@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::{Cluster, Topics};
 use chronik_operations::acls::known_acl;
-use chronik_operations::credentials::refuses_own_password;
-use chronik_state::access::acl::ResourceType;
+use chronik_operations::credentials::locked_out_user;
+use chronik_state::access::acl::{Resource, ResourceType};
 use chronik_state::backup::exposure::{AclMode, Protection};
 use chronik_state::backup::gains::{Gains, becomes_super_user};
 use chronik_tier::backup::{Contents, Summary};
@@ -34,6 +34,9 @@ pub(super) struct Restore<'a> {
     pub(super) maker: Maker,
     /// An earlier run has created some of its topics.
     pub(super) is_continued: bool,
+    pub(super) saved: &'a Protection,
+    /// The mode of the saved cluster in the last state that the restore follows.
+    pub(super) last_mode: AclMode,
     pub(super) live: &'a Protection,
     pub(super) observer: &'a dyn Observer,
 }
@@ -50,6 +53,9 @@ impl Restore<'_> {
             refusals.note(self.check_other_resources())?;
             self.warn_of_stricter_mode();
         }
+        if self.maker != Maker::ThisCluster && !self.options.transfer.skip.contains(&Part::Acls) {
+            refusals.note(self.check_groups())?;
+        }
         if self.options.is_whole() {
             refusals.note(Box::pin(self.check_remains()).await)?;
         }
@@ -57,7 +63,7 @@ impl Restore<'_> {
     }
 
     fn warn_of_stricter_mode(&self) {
-        let saved = self.contents.acl_mode;
+        let saved = self.last_mode;
         if self.live.mode.locks_out(saved) {
             let before =
                 if saved == AclMode::Open { "had `acl.allow_everyone_if_no_acl_found`" } else { "enforced no ACLs" };
@@ -81,8 +87,14 @@ impl Restore<'_> {
     /// The ACLs of the topics protect nothing if every user may change them, and little if any may move offsets or fence producers.
     fn check_other_resources(&self) -> Result<(), Error> {
         let open = self.with_live(self.contents).open_kinds();
-        if self.contents.acl_mode != AclMode::Closed || open.is_empty() {
+        if self.last_mode != AclMode::Closed || open.is_empty() {
             return Ok(());
+        }
+        if self.live.mode.is_unenforced() {
+            return self.need_consent(
+                "the saved ACLs limited who uses groups and transactional IDs, and who changes the cluster, and this cluster enforces none",
+                &format!("set `acl.enabled` without `acl.log_only` on all nodes, and repeat the command\nor add {CONSENT}"),
+            );
         }
         let words = |kind: &ResourceType| match kind {
             ResourceType::Cluster => ("change the saved cluster and its ACLs", "--cluster"),
@@ -98,6 +110,29 @@ impl Restore<'_> {
             &format!(
                 "switch that setting off, and repeat the command\n\
                  or first run `chronik-server acl add --user ADMIN --operation all {options}`\nor add {CONSENT}"
+            ),
+        )
+    }
+
+    /// A restore by name brings groups without their ACLs.
+    fn check_groups(&self) -> Result<(), Error> {
+        let is_enforced = self.last_mode >= AclMode::Open;
+        if !is_enforced || self.options.restores(Part::Acls) {
+            return Ok(());
+        }
+        let was_limited = |group: &str| {
+            self.last_mode == AclMode::Closed || self.saved.acls.of_resource(Resource::Group(group)).next().is_some()
+        };
+        let groups = self.contents.groups.iter().map(|group| group.name.as_str());
+        let opened =
+            Vec::from_iter(groups.filter(|group| was_limited(group) && self.live.is_open(Resource::Group(group))));
+        if opened.is_empty() {
+            return Ok(());
+        }
+        self.need_consent(
+            &format!("the saved cluster limited who uses {}, and every user could do so here", listed("group", &opened)),
+            &format!(
+                "have this cluster enforce ACLs for these names, and repeat the command\nor add --skip groups, or {CONSENT}"
             ),
         )
     }
@@ -127,16 +162,15 @@ impl Restore<'_> {
             );
             refusals.note(self.need_consent(&what, &fix))?;
         }
-        let mut replacing = saved.iter().filter(|credential| configured.contains_key(credential.user.as_str()));
-        if let Some(own) = replacing.find(|credential| refuses_own_password(cluster, &access::stored(credential))) {
+        let replacing = saved.iter().filter(|credential| configured.contains_key(credential.user.as_str()));
+        if let Some(own) = locked_out_user(cluster, &Vec::from_iter(replacing.map(access::stored))) {
             let what = format!(
-                "the saved password of user `{}` would replace the one that this command logs in with, so only its holders could \
-                 continue the restore or use that account",
-                own.user
+                "the saved password of user `{own}` would replace the one that this command logs in with, and is another \
+                 one or lacks its mechanism. The command could then not log in again"
             );
             let fix = format!(
                 "store today's password with `chronik-server user add`, which a restore keeps, and repeat the command\n\
-                 or add {CONSENT} if you have the saved password, and log in with that from then on"
+                 or add {CONSENT} if you have the saved password, and log in with that and its mechanism from then on"
             );
             refusals.note(self.need_consent(&what, &fix))?;
         }

@@ -146,7 +146,7 @@ pub(crate) struct RestoreArguments {
     /// Parts to restore although topics are named or renamed. `tables` continues the tables of a lost cluster [default: groups,links]
     #[arg(long, value_name = "PART,…", value_delimiter = ',', value_parser = part_of(&Part::ALL))]
     pub(super) include: Vec<Part>,
-    /// Restore although topics get more readers than they had, or revoked ACLs or deleted users come back
+    /// Restore although users get more access than they had, revoked ACLs or deleted users come back, or your own password is replaced
     #[arg(long)]
     pub(super) allow_wider_access: bool,
     #[command(flatten)]

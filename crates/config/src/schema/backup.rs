@@ -64,7 +64,7 @@ pub(crate) const RESTORE_FROM: Key = Key {
 pub(crate) const ALLOW_WIDER_ACCESS: Key = Key {
     kind: Kind::Boolean,
     default: Some("false"),
-    about: "Lets `restore_if_empty` or `restore_from` go on with a warning if a weaker `[acl]` gives topics more readers than they had, or a saved user all rights.",
+    about: "Lets `restore_if_empty` or `restore_from` go on with a warning if a weaker `[acl]` opens topics, groups or the cluster to more users, or gives a saved user all rights.",
     ..key("backup", "allow_wider_access")
 };
 pub(crate) const CHECK_INTERVAL: Key = Key {

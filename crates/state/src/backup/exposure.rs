@@ -6,7 +6,7 @@ mod tests;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use super::readers::{CopyAcls, Readers};
+use super::readers::{CopyAcls, Readers, further_writers};
 use crate::access::acl::{Acl, Acls, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
 
 /// The way in which a node applies ACLs, from the weakest to the strictest.
@@ -93,12 +93,13 @@ pub enum Cause {
     LogOnly,
     NoAcl,
     FurtherReaders,
+    FurtherWriters,
 }
 
 #[derive(Debug, Default)]
 pub struct Exposed<'a> {
     pub topics: Vec<&'a str>,
-    /// For [`Cause::FurtherReaders`].
+    /// For [`Cause::FurtherReaders`] and [`Cause::FurtherWriters`].
     pub principals: BTreeSet<&'a str>,
 }
 
@@ -137,8 +138,14 @@ impl Protection {
     pub fn open_kinds(&self) -> Vec<ResourceType> {
         let named = [Resource::Group(WILDCARD), Resource::TransactionalId(WILDCARD)].into_iter();
         let is_covered = |all| self.acls.of_resource(all).any(|acl| acl.pattern_type == PatternType::Literal);
-        let open = named.filter(|all| self.mode == AclMode::Open && !is_covered(*all));
-        self.opens_cluster().then_some(Resource::Cluster).into_iter().chain(open).map(Resource::resource_type).collect()
+        let open = named.filter(|all| self.mode.is_unenforced() || (self.mode == AclMode::Open && !is_covered(*all)));
+        let cluster = self.is_open(Resource::Cluster).then_some(Resource::Cluster);
+        cluster.into_iter().chain(open).map(Resource::resource_type).collect()
+    }
+
+    /// Returns whether the resource is known to admit every user, because no ACL applies to it or none is enforced.
+    pub fn is_open(&self, resource: Resource<'_>) -> bool {
+        self.mode.is_unenforced() || (self.mode == AclMode::Open && self.acls.of_resource(resource).next().is_none())
     }
 
     /// Returns whether an ACL names the cluster itself.
@@ -181,6 +188,14 @@ impl<'a> Comparison<'a> {
             let gained = old.gained_in(&new);
             if !gained.is_empty() {
                 add(Cause::FurtherReaders, !gained.iter().all(|acl| self.is_meant(acl, topic)), gained.as_slice());
+            }
+            // These see no record, and the user of the restore is often among them. So they are only named.
+            if topic.name == topic.saved_name && has_held && !self.is_own {
+                let mut writers = further_writers(&before.acls, &self.restored.acls, topic.name);
+                writers.retain(|acl| !gained.contains(acl));
+                if !writers.is_empty() {
+                    add(Cause::FurtherWriters, false, &writers);
+                }
             }
         }
         found

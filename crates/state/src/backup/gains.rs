@@ -95,11 +95,12 @@ impl Gains {
 
 /// Returns whether a continued restore takes the `later` users or ACLs, by those that its first run has left `live`.
 ///
-/// If they show neither state, it does so if it `avoids_earlier`. The saved cluster may have changed since that run.
+/// The saved cluster may have changed since that run, so a lack of what only the `earlier` state has counts too.
+/// If they show neither state, it does so if it `avoids_earlier`.
 pub fn takes_later<T: Ord>(live: &BTreeSet<T>, [earlier, later]: [&BTreeSet<T>; 2], avoids_earlier: bool) -> bool {
     let has_earlier = earlier.difference(later).any(|it| live.contains(it));
     let has_later = earlier != later && later.difference(earlier).all(|it| live.contains(it));
-    !has_earlier && (has_later || avoids_earlier)
+    !has_earlier && (has_later || avoids_earlier || !earlier.is_subset(later))
 }
 
 /// The same for users. A restore keeps the cluster's own password of a user, so such a user shows neither state.
@@ -141,6 +142,7 @@ mod tests {
         assert_eq!(takes("ac", "ab", "ac"), [true, true]);
         assert_eq!(takes("ab", "ab", "ac"), [false, false]);
         assert_eq!(takes("a", "a", "ad"), [false, true], "a denial has come since the first run");
+        assert_eq!(takes("a", "ab", "ac"), [true, true], "the first run has left b out, and c has come since");
         assert!(!takes("a", "a", "a")[0]);
     }
 

@@ -76,15 +76,29 @@ pub fn topic_acl(topic: &str, permission: Permission, operation: Operation, prin
     }
 }
 
+/// Returns the ACLs whose principals can write to a topic, delete it or change it only under the `new` ACLs.
+pub(super) fn further_writers<'a>(old: &'a Acls, new: &'a Acls, topic: &'a str) -> Vec<&'a Acl> {
+    let gained = |operation| Readers::by(operation, old, topic).gained_in(&Readers::by(operation, new, topic));
+    [Operation::Write, Operation::Delete, Operation::Alter, Operation::AlterConfigs]
+        .into_iter()
+        .flat_map(gained)
+        .collect()
+}
+
 impl<'a> Readers<'a> {
     pub(super) fn of(acls: &'a Acls, topic: &'a str) -> Readers<'a> {
+        Readers::by(Operation::Read, acls, topic)
+    }
+
+    /// The same for another operation than Read.
+    fn by(operation: Operation, acls: &'a Acls, topic: &'a str) -> Readers<'a> {
         let (mut readers, all) = (Readers::default(), || acls.of_resource(Resource::Topic(topic)));
         let is_total =
             |acl: &Acl| acl.operation == Operation::All && acl.principal == ALL_PRINCIPALS && acl.host == WILDCARD;
         readers.limits_nothing = all().all(|acl| acl.permission == Permission::Allow) && all().any(is_total);
         for acl in all() {
             readers.has_acls = true;
-            if matches!(acl.operation, Operation::Read | Operation::All) {
+            if [operation, Operation::All].contains(&acl.operation) {
                 readers.acls.push(acl);
                 readers.keys.insert((acl.permission, acl.principal.as_str(), acl.host.as_str()));
             }

@@ -150,6 +150,19 @@ fn only_a_wildcard_closes_all_groups_or_transactional_ids_of_an_open_cluster() {
     assert_eq!(protection(AclMode::Open, &[]).open_kinds(), [Cluster, Group, TransactionalId]);
     assert_eq!(protection(AclMode::Open, &[&groups, &some_ids]).open_kinds(), [Cluster, TransactionalId]);
     assert_eq!(protection(AclMode::Closed, &[]).open_kinds(), []);
+    assert_eq!(protection(AclMode::LogOnly, &[&groups]).open_kinds(), [Cluster, Group, TransactionalId]);
+}
+
+#[test]
+fn a_further_writer_is_named() {
+    let (reader, other) = (read(Allow, "User:ann", "pay"), read(Allow, "User:eve", "*"));
+    let saved = protection(AclMode::Closed, &[&reader]);
+    let with =
+        |operation| causes(&saved, &protection(AclMode::Closed, &[&reader, &Acl { operation, ..other.clone() }]), PAY);
+    assert_eq!(with(Operation::Write), [(Cause::FurtherWriters, false)]);
+    assert_eq!(with(Operation::Delete), [(Cause::FurtherWriters, false)]);
+    assert_eq!(with(Operation::All), [(Cause::FurtherReaders, true)]);
+    assert!(with(Operation::Describe).is_empty());
 }
 
 #[test]
