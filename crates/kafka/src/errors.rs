@@ -342,6 +342,8 @@ pub enum BadRequest {
     StaleAcls,
     #[error("a produce request with acks=0 failed, which the client can learn only from a closed connection: {0}")]
     ProduceWithoutAcks(String),
+    #[error("another node coordinates the group, and librdkafka repeats an OffsetFetch only after a closed connection")]
+    OffsetFetchElsewhere,
     /// A bug of ours: the client did nothing wrong.
     #[error("the response could not be encoded: {0}")]
     Encode(#[from] EncodeError),

@@ -3,12 +3,14 @@
 import struct
 from collections import Counter
 
+from confluent_kafka import TopicPartition
 from confluent_kafka.admin import NewTopic
 
 from harness import http, wire
 from harness.context import equal, eventually
 from harness.flow import Flow, read_all
 from harness.groups import IMPATIENT, OFFSETS_TOPIC, Committed, Member, commit, committed_offset, coordinator, other_than
+from harness.moves import reassign
 from harness.records import consume, produce_all
 from harness.registry import breadth, case
 
@@ -34,6 +36,21 @@ def every_node_names_the_same_coordinator_and_only_that_one_answers(cx):
                 return struct.unpack(">h", connection.request(HEARTBEAT, 0, body))[0] == wanted
 
         eventually(answers, f"node {node.node_id} answers a heartbeat with {wanted}")
+
+
+@case(nodes=3, only_chronik=True)
+def a_consumer_of_librdkafka_reads_after_it_has_asked_the_former_coordinator(cx):
+    topic, group = cx.topic(partitions=1), cx.name("group")
+    produce_all(cx.producer(), topic, [(None, b"%d" % n) for n in range(5)])
+    first = coordinator(cx, group)
+    cx.cluster.wait_in_sync(OFFSETS_TOPIC)
+    consumer = cx.consumer(group, **IMPATIENT)
+    eventually(lambda: commit(consumer, topic, 3), "a commit is answered")
+    led = [number for number, partition in cx.cluster.partitions(OFFSETS_TOPIC).items() if partition.leader == first.node_id]
+    reassign(first, OFFSETS_TOPIC, [node.node_id for node in cx.cluster.others(first)], led)
+    eventually(lambda: coordinator(cx, group, first) is not first, "another node coordinates the group", timeout_s=60)
+    consumer.assign([TopicPartition(topic, 0)])
+    equal(eventually(lambda: (message := consumer.poll(0.2)) is not None and [message], "the consumer reads", timeout_s=60)[0].offset(), 3)
 
 
 @case(nodes=3)

@@ -31,8 +31,9 @@ def move_first_partitions(cx, topics, replicas):
         commands.run(cx, "cluster", "move", "--topic", topic, "--partition", "0", "--to", replicas, "--yes")
 
 
-def reassign(node, topic, replicas):
-    admin, wanted = kafka.KafkaAdminClient(bootstrap_servers=node.bootstrap), {kafka.TopicPartition(topic, 0): replicas}
+def reassign(node, topic, replicas, partitions=(0,)):
+    admin = kafka.KafkaAdminClient(bootstrap_servers=node.bootstrap)
+    wanted = {kafka.TopicPartition(topic, partition): replicas for partition in partitions}
     equal(admin.alter_partition_reassignments(wanted), dict.fromkeys(wanted))
     admin.close()
 

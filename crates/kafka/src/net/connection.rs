@@ -147,6 +147,7 @@ pub(crate) async fn serve(processor: &Processor, accepted: AcceptedConnection) {
     }
     match closed {
         Closed::ByClient | Closed::Idle | Closed::NotReading | Closed::NodeStops | Closed::NodeIsolated | Closed::Tls | Closed::Io(_) => debug!(%peer, reason = %closed, "connection ended"),
+        Closed::BadRequest(BadRequest::OffsetFetchElsewhere) => debug!(%peer, reason = %closed, "connection closed"),
         Closed::Unauthenticated(_) | Closed::Session(_) | Closed::LoginRefused | Closed::Crowded => {}
         _ => info!(%peer, reason = %closed, "connection closed"),
     }

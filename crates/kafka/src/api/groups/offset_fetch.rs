@@ -73,9 +73,19 @@ async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
         }
         message!(OffsetFetchResponse { groups: groups })
     };
+    let mut errors = response.groups.iter().map(|group| group.error_code).chain([response.error_code]);
+    if errors.any(|code| code == ErrorCode::NotCoordinator.code()) && is_librdkafka(&request.connection.software) {
+        return Err(BadRequest::OffsetFetchElsewhere);
+    }
     let of_groups = response.groups.iter().flat_map(|group| &group.topics).map(|topic| topic.partitions.len());
     let partitions = response.topics.iter().map(|topic| topic.partitions.len()).chain(of_groups).sum();
     request.reply_large(response, partitions).await
+}
+
+/// After NOT_COORDINATOR, a consumer of that library stays in its group and never reads its new partitions.
+/// Confluent's bindings for Go and .NET tell only their own names.
+fn is_librdkafka(software: &str) -> bool {
+    software.contains("rdkafka") || software.starts_with("confluent-kafka")
 }
 
 async fn keep(groups: &mut Vec<OffsetFetchResponseGroup>, group: OffsetFetchResponseGroup, turns: &mut Turns) {
@@ -230,6 +240,10 @@ async fn look<T>(
     query: impl FnOnce(&Groups) -> T,
 ) -> Result<T, ErrorCode> {
     request.apis.group_coordinator.look(request.thread(), group_id, query).await.map_err(|error| match error {
+        // It repeats the request after this one, and keeps its connection to a coordinator that is only slow.
+        ErrorCode::CoordinatorNotAvailable if is_librdkafka(&request.connection.software) => {
+            ErrorCode::CoordinatorLoadInProgress
+        }
         // As Kafka does: consumers before 3.9 give up on the other one.
         ErrorCode::CoordinatorNotAvailable => ErrorCode::NotCoordinator,
         error => error,
