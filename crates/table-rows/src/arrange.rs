@@ -66,7 +66,7 @@ fn arrange(columns: &mut [Column], parent: &str, mapping: &Mapping) {
     for place in places {
         let is_branch = first_use(&columns[place]).is_some_and(|first| first.is_branch);
         let named = columns.iter().filter(|other| !other.name.is_empty());
-        let former = key(&columns[place]).and_then(|key| mapping.inherited.get(&key).cloned());
+        let former = mapping.inherited_name(parent, &columns[place], &origins[&columns[place].id]);
         columns[place].name =
             names.take(&former.unwrap_or_else(|| wanted_name(&columns[place], is_branch, named, origins)));
     }

@@ -201,8 +201,7 @@ impl Evolver<'_> {
         unnamed.sort_by_key(|id| (self.before.is_new_property(&self.origins[id]), needs_other_name(&self.origins[id])));
         for id in unnamed {
             let index = columns.iter().position(|column| column.id == id).expect("a filled column stays");
-            let former =
-                self.before.inherited.get(&inherited::key(&self.parent, &columns[index], &self.origins[&id])).cloned();
+            let former = self.before.inherited_name(&self.parent, &columns[index], &self.origins[&id]);
             let wanted =
                 former.unwrap_or_else(|| wanted_name(&columns[index], is_branch, columns.iter(), &self.origins));
             columns[index].name = names.take(&wanted);

@@ -27,6 +27,20 @@ impl Mapping {
         Mapping { inherited, inherited_renames, inherited_properties, inherited_paths, ..Mapping::default() }
     }
 
+    /// Returns the name that the replaced table gives a column, or one that leaves its names to their properties.
+    /// `parent` is as for [`key`].
+    pub(crate) fn inherited_name(&self, parent: &str, column: &Column, origin: &Origin) -> Option<String> {
+        let own = [key(parent, column, origin), untyped_key(parent, &origin.name)];
+        let is_taken = |(key, name): (&String, &String)| {
+            let is_sibling = key.strip_prefix(parent).is_some_and(|rest| rest.rfind('/') == Some(0));
+            is_sibling && name.to_lowercase() == origin.name.to_lowercase()
+        };
+        own.iter().find_map(|key| self.inherited.get(key).cloned()).or_else(|| {
+            let is_new = origin.is_of_json_schema() && self.is_new_property(origin);
+            (is_new && self.inherited.iter().any(is_taken)).then(|| format!("{}_2", origin.name))
+        })
+    }
+
     /// Forgets the renames of the replaced tables, so that none counts as missed.
     pub fn forget_inherited_renames(&mut self) {
         self.inherited_renames.clear();
@@ -40,6 +54,11 @@ pub(crate) fn key(parent: &str, column: &Column, origin: &Origin) -> String {
 
 fn key_of(parent: &str, name: &str, column: &Column, origin: &Origin) -> String {
     format!("{parent}/{name} {}{}", family(&column.kind), if origin.is_json { " json" } else { "" })
+}
+
+/// Returns the further key of a JSON property with one column. A rebuild may give that another type.
+fn untyped_key(parent: &str, name: &str) -> String {
+    format!("{parent}/{name} any")
 }
 
 /// Returns the keys of a struct under each name that it, or one around it, has had: its columns get their names with the first
@@ -63,7 +82,9 @@ fn collect_disputed(
     for (column, origin) in own() {
         collect_disputed(members(&column.kind), &paths(parents, column, origin), origins, names);
         if disputed.contains(&origin.name.to_lowercase()) {
-            for key in parents.iter().map(|parent| key(parent, column, origin)) {
+            let untyped = parents.iter().filter(|_| origin.is_of_json_schema());
+            let untyped = untyped.map(|parent| untyped_key(parent, &origin.name));
+            for key in parents.iter().map(|parent| key(parent, column, origin)).chain(untyped) {
                 names.entry(key).and_modify(|name| *name = None).or_insert_with(|| Some(column.name.clone()));
             }
         }

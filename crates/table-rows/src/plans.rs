@@ -60,6 +60,8 @@ enum Encoding {
         retired: Option<Retired>,
         /// The tree has properties that only earlier versions have.
         has_retired: bool,
+        /// See [`describes_envelope`].
+        types_envelope: bool,
     },
     /// Connect's JSON with its schema.
     Connect,
@@ -219,7 +221,7 @@ impl Plans {
                 lookup.schema_id = Some(latest.id);
                 let planned = self.registered(latest, None, lookup);
                 match &planned {
-                    Ok(plan) if !plan.lacks_field("payload") => return Ok((planned?, value)),
+                    Ok(plan) if plan.types_envelope() => return Ok((planned?, value)),
                     Ok(_) | Err(Obstacle::Bad(_)) => {}
                     Err(_) => return planned.map(|plan| (plan, value)),
                 }
@@ -261,7 +263,9 @@ impl Plans {
         if let Some(planned) = self.by_schema.get(&key) {
             return Ok(planned.clone()?);
         }
-        let (has_retired, tree, retired) = match schema.tree(message) {
+        let tree = schema.tree(message);
+        let types_envelope = tree.as_ref().is_ok_and(describes_envelope);
+        let (has_retired, tree, retired) = match tree {
             Ok(latest) if framed.is_none() && !self.unwraps_debezium && !lookup.skips_retired => {
                 let (tree, retired) = with_retired(latest.clone(), id, &self.mapping, lookup.schemas)?;
                 (tree != latest, Ok(tree), retired)
@@ -269,7 +273,8 @@ impl Plans {
             other => (false, other, None),
         };
         let has_twin = schema.has_twin(message);
-        let planned = self.plan(tree, Encoding::Registered { schema, has_twin, retired, has_retired }, lookup)?;
+        let encoding = Encoding::Registered { schema, has_twin, retired, has_retired, types_envelope };
+        let planned = self.plan(tree, encoding, lookup)?;
         self.by_schema.insert(key, planned.clone());
         Ok(planned?)
     }
@@ -428,8 +433,8 @@ impl Plan {
         matches!(self.encoding, Encoding::Registered { has_retired: true, .. })
     }
 
-    fn lacks_field(&self, name: &str) -> bool {
-        matches!(&self.tree, Type::Struct(declared) if declared.fields.iter().all(|field| field.name != name))
+    fn types_envelope(&self) -> bool {
+        matches!(self.encoding, Encoding::Registered { types_envelope: true, .. })
     }
 
     pub(crate) fn shred<'a>(&'a self, payload: Payload<'_>, shredder: &mut Shredder<'a>) -> Result<(), RecordError> {
@@ -461,6 +466,12 @@ impl From<Unavailable> for Obstacle {
     fn from(_: Unavailable) -> Self {
         Self::Unavailable
     }
+}
+
+/// Returns whether a JSON Schema is meant for the whole of Connect's JSON. The rows of an outbox have a `payload` among their own properties.
+fn describes_envelope(tree: &Type) -> bool {
+    let Type::Struct(declared) = tree else { return true };
+    declared.position("payload").is_some() && (declared.fields.len() == 1 || declared.position("schema").is_some())
 }
 
 /// Schemas of two contexts can have one ID, so the key also has the address of the schema, which its plan keeps alive.

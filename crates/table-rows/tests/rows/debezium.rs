@@ -1,7 +1,7 @@
 //! Change events, in Avro and in Connect's JSON with and without its schema.
 
 use chronik_schema::Format;
-use chronik_table_rows::{Options, Pushed, Record};
+use chronik_table_rows::{Options, Pushed, Record, RowWriter};
 use serde_json::json;
 
 use crate::{APPEND, Table, avro};
@@ -162,4 +162,26 @@ fn connect_json_keeps_its_own_schema_once_the_topic_has_a_subject() {
     let rows = table.values();
     assert!(rows[0]["_error"].is_string(), "{rows}");
     assert_eq!([&rows[1], &rows[2]], [&json!({"id": 1}), &json!({"id": 2})]);
+}
+
+#[test]
+fn an_own_property_named_payload_does_not_describe_the_envelope() {
+    let mut table = Table::of(Format::Json, &["{'properties':{'id':{'type':'integer'},'payload':{'type':'string'}}}"]);
+    table.send_bytes(r#"{"schema":null,"payload":{"id":1,"payload":"a"}}"#);
+    table.send_bytes(r#"{"id":2,"payload":"b"}"#);
+    assert_eq!(table.values(), json!([{"id": 1, "payload": "a"}, {"id": 2, "payload": "b"}]));
+}
+
+#[test]
+fn only_the_latest_version_describes_the_envelope() {
+    let inner = "{'properties':{'id':{'type':'integer'}}}";
+    let mut table = Table::of(Format::Json, &[format!("{{'properties':{{'schema':{{}},'payload':{inner}}}}}")]);
+    table.registry.is_one_subject = true;
+    table.send_bytes(r#"{"schema":null,"payload":{"id":1}}"#);
+    table.commit();
+    table.register(Format::Json, inner);
+    table.writer = RowWriter::new(table.writer.mapping().clone(), table.options);
+    table.send_bytes(r#"{"schema":null,"payload":{"id":2}}"#);
+    let rows = table.values();
+    assert_eq!([&rows[0]["payload"]["id"], &rows[1]["id"]], [1, 2], "{rows}");
 }

@@ -890,3 +890,28 @@ fn an_undeclared_name_counts_only_for_its_own_object() {
         assert_eq!(table.writer.mapping().split_columns(), splits, "{outer}, {inner}");
     }
 }
+
+#[test]
+fn a_rebuild_leaves_a_name_to_its_property_whatever_its_type() {
+    let rebuilt = |schemas: &[&str], sent: &[serde_json::Value], latest: &str, value: &str| {
+        let mut old = Table::of(Format::Json, schemas);
+        (1..).zip(sent).for_each(|(id, value)| _ = old.send(id, value.clone()));
+        old.commit();
+        let mut table = Table::of(Format::Json, &[latest]);
+        table.options.arranges_columns = true;
+        table.writer = RowWriter::new(old.writer.mapping().successor(), table.options);
+        table.send_bytes(value);
+        table.commit();
+        table.writer = RowWriter::new(table.writer.mapping().arranged(true), table.options);
+        table.values()
+    };
+    let twins = "{'properties':{'t':{'type':'integer'},'T':{'type':'integer'}}}";
+    let retyped = "{'properties':{'T':{'type':'string'},'t':{'type':'string'}}}";
+    let rows = rebuilt(&[twins], &[json!({"t": 1, "T": 2})], retyped, r#"{"t":"small","T":"large"}"#);
+    assert_eq!(rows, json!([{"t": "small", "T_2": "large"}]));
+
+    let split = ["{'properties':{'p':{'type':'integer'}}}", "{'properties':{'p':{'type':'string'}}}"];
+    let added = "{'properties':{'p':{'type':'boolean'},'p_string':{'type':'string'}}}";
+    let rows = rebuilt(&split, &[json!({"p": 1}), json!({"p": "x"})], added, r#"{"p_string":"other"}"#);
+    assert_eq!(rows, json!([{"p_string_2": "other"}]));
+}
