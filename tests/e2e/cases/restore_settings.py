@@ -108,3 +108,29 @@ def a_restore_by_name_keeps_its_groups_closed(cx):
     run_all(cx, security, "acl add --user shop --operation Read --group shop")
     error = run_as(cx, security, ADMIN, "backup restore pay").error
     assert "also let principal `User:ingest` write" in error, error
+
+
+@node_case
+def a_restore_by_name_brings_no_user_who_could_change_the_acls(cx):
+    security = start_secured(cx, acl=CLOSED)
+    security.add_user("eve")
+    run_all(cx, security, "topic create pay", "acl add --user bill --operation Read --topic pay", "backup create")
+    begin_again(cx, security, OPEN)
+    run_all(cx, security, "acl add --user bill --operation Read --topic pay")
+    assert "limited who changes its ACLs" in refusal(cx, security, "backup restore pay --include users")
+    assert "limited who changes its ACLs" in run_as(cx, security, ADMIN, "backup restore pay --dry-run").error
+    run_all(cx, security, f"acl add --user {ADMIN} --operation all --cluster", "backup restore pay --include users")
+
+
+@node_case
+def a_restore_by_name_looks_at_later_denials_and_at_earlier_users(cx):
+    security, public = start_secured(cx, acl=CLOSED), "acl add --user * --operation Read --topic pay"
+    security.add_user("gone")
+    run_all(cx, security, "topic create pay", public)
+    first = re.search(r"\d{8}T\d{6}\.\d{3}Z", run_as(cx, security, ADMIN, "backup create").out)[0]
+    run_all(cx, security, "user delete gone --yes", "acl add --deny --user eve --operation Read --topic pay", "backup create")
+    begin_again(cx, security, CLOSED)
+    run_all(cx, security, public)
+    assert "User:eve" in refusal(cx, security, f"backup restore pay --backup {first}")
+    run_all(cx, security, f"backup restore --backup {first} --allow-wider-access", "topic delete pay --yes")
+    assert "user `gone`" in refusal(cx, security, "backup restore pay --include users,acls")

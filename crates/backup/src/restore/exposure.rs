@@ -108,9 +108,13 @@ async fn hidden_topics(cluster: &Cluster, contents: &Contents) -> Result<Vec<Str
     denied_probes(cluster, &[], &acls).await
 }
 
+/// Returns the name that a topic of the plan had in the backup.
+pub(super) fn saved_name(topic: &Topic) -> &str {
+    topic.configs.get(RESTORE_CONFIG).and_then(|label| label.split(' ').next()).unwrap_or(&topic.name)
+}
+
 fn restored_topic<'a>(topic: &'a Topic, metadata: &Metadata, is_own: bool) -> RestoredTopic<'a> {
-    let name = topic.name.as_str();
-    let saved_name = topic.configs.get(RESTORE_CONFIG).and_then(|label| label.split(' ').next()).unwrap_or(name);
+    let (name, saved_name) = (topic.name.as_str(), saved_name(topic));
     let namesake = match metadata.topics.get(saved_name).filter(|_| saved_name != name) {
         None => Namesake::Absent,
         Some(live) if is_own && id_of(live) == parse_id(&topic.id) => Namesake::Original,
@@ -153,13 +157,12 @@ fn report(
     if refused.is_empty() {
         return Ok(());
     }
-    let lacks_acls = |exposure: &Exposure| {
-        let has_old_name =
-            exposure.barrier == Barrier::Writers && options.rename.is_empty() && options.prefix.is_none();
-        (exposure.barrier == Barrier::SavedAcls || has_old_name)
-            && matches!(exposure.cause, Cause::NoAcl | Cause::FurtherReaders)
+    let lacks_acls = |(exposure, exposed): (&Exposure, &Exposed<'_>)| {
+        let keeps_names = options.rename.is_empty() && options.prefix.is_none();
+        (exposure.barrier == Barrier::SavedAcls || (exposure.barrier == Barrier::Writers && keeps_names))
+            && (exposure.cause == Cause::NoAcl || (exposure.cause == Cause::FurtherReaders && exposed.lacks_denial))
     };
-    if found.keys().any(lacks_acls) {
+    if found.iter().any(lacks_acls) {
         if has_skipped(summary, Part::Acls) {
             fixes.push("or add --include acls, and --backup with a backup that has not skipped them");
         } else if !options.restores(Part::Acls) {
@@ -205,8 +208,8 @@ fn remedy(cause: Cause) -> &'static str {
         }
         Cause::NoAcl => "have an administrator add ACLs for these names, and repeat the command",
         Cause::FurtherReaders | Cause::FurtherWriters => {
-            "have an administrator deny Read on these names to those principals, and repeat the command. If an earlier \
-             copy has left their ACLs, remove those, or keep them by allowing Describe too"
+            "have an administrator narrow the ACLs that admit them, or deny Read on these names to single users, and \
+             repeat the command. If an earlier copy has left their ACLs, remove those, or keep them by allowing Describe too"
         }
     }
 }

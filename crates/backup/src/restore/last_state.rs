@@ -81,12 +81,14 @@ pub(super) async fn find(
     let cause = unreadable.filter(|_| kind != Point::LastOfJournal).map(|(_, error)| error.to_string());
     let mut doubt = Doubt { cause, options, observer };
     let entries = doubt.unless_lost(last_entries(&Chain::new(repository)).await)?.unwrap_or_default();
+    let has_access = !(point.1.users.is_empty() && point.1.acls.is_empty());
+    let needs_comparison = has_access || parts.iter().any(|part| !options.restores(*part));
     let mut states = Vec::new();
     for part in parts {
         let candidates = candidates(point.0, (part, kind), &catalogue, &entries);
         states.extend(last_of_clusters(point.1, part, candidates, repository, &mut doubt).await?);
     }
-    if let Some(doubt) = doubt.cause.filter(|_| !(point.1.users.is_empty() && point.1.acls.is_empty())) {
+    if let Some(doubt) = doubt.cause.filter(|_| needs_comparison) {
         observer.remark(&harmless(&format!(
             "warning: the restore cannot compare its users and ACLs with the last saved ones: {doubt}. Repeat any revocation"
         )));

@@ -45,6 +45,7 @@ mod wider_access;
 
 use chronik_client::Cluster;
 use chronik_operations::configs::{BROKER, TEAM};
+use chronik_state::backup::exposure::AclMode;
 use chronik_tier::backup::{Contents, Manifest, Repository, Settings, Topic};
 use chronik_units::text::harmless;
 use chronik_units::time::rfc3339;
@@ -86,6 +87,9 @@ pub async fn run(
     } = Box::pin(plan::make(options, cluster, live.checks_acls(), repository, observer)).await?;
     // The own cluster knows better than its backups, and `exposure` compares with it.
     let mut access = last_state::parts(options, &summary, &contents);
+    // The topics of a restore by name may have got denials since.
+    let compares_acls = !options.restores(Part::Acls) && !options.transfer.skip.contains(&Part::Acls);
+    access.extend((compares_acls && saved.mode >= AclMode::Open).then_some(Part::Acls));
     access.retain(|_| maker != maker::Maker::ThisCluster);
     let wants_last = options.is_whole() && options.backup.is_none() && options.until_ms.is_none();
     let point = match tail.adoption_number {

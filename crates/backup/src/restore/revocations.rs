@@ -11,6 +11,7 @@ use chronik_state::backup::gains::{Gains, becomes_super_user};
 use chronik_tier::backup::{Contents, Summary};
 use chronik_units::text::{harmless, listed};
 
+use super::exposure::saved_name;
 use super::last_state::{LastState, Standing, parts};
 use super::maker::Maker;
 use super::wider_access::WiderAccess;
@@ -19,6 +20,7 @@ use crate::error::Error;
 use crate::gains::{self, describe, keys};
 use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
+use crate::protection::saved_in;
 use crate::requests::patiently;
 use crate::schemas::is_registry;
 use crate::server_state;
@@ -56,7 +58,10 @@ impl Restore<'_> {
         if self.maker != Maker::ThisCluster && !self.options.transfer.skip.contains(&Part::Acls) {
             refusals.note(self.check_groups())?;
         }
-        if self.options.is_whole() {
+        if self.maker != Maker::ThisCluster && !self.options.restores(Part::Acls) {
+            refusals.note(self.check_open_cluster())?;
+        }
+        if self.options.is_whole() || self.options.restores(Part::Users) || self.options.restores(Part::Acls) {
             refusals.note(Box::pin(self.check_remains()).await)?;
         }
         Ok(())
@@ -114,13 +119,32 @@ impl Restore<'_> {
         )
     }
 
+    /// A restore without ACLs leaves the cluster as it is, but its topics and users are then within reach.
+    fn check_open_cluster(&self) -> Result<(), Error> {
+        if !self.live.opens_cluster() || self.last_mode < AclMode::Open {
+            return Ok(());
+        }
+        if self.last_mode != AclMode::Closed && !self.saved.has_cluster_acl() {
+            return Ok(());
+        }
+        let what = "the saved cluster limited who changes its ACLs, and `acl.allow_everyone_if_no_acl_found` lets every user do so here";
+        let fix = "run `chronik-server acl add --user ADMIN --operation all --cluster`";
+        if self.contents.users.is_empty() || self.options.accepts_wider_access() {
+            self.warn(&format!("{what}. To end that, {fix}"));
+            return Ok(());
+        }
+        self.need_consent(&format!("{what}, also the restored ones"), &format!("first {fix}\nor add {CONSENT}"))
+    }
+
     /// A restore by name brings groups without their ACLs.
     fn check_groups(&self) -> Result<(), Error> {
         let is_enforced = self.last_mode >= AclMode::Open;
         if !is_enforced || self.options.restores(Part::Acls) {
             return Ok(());
         }
+        let prefix = self.options.group_prefix.as_ref().or(self.options.prefix.as_ref()).map_or("", String::as_str);
         let was_limited = |group: &str| {
+            let group = group.strip_prefix(prefix).unwrap_or(group);
             self.last_mode == AclMode::Closed || self.saved.acls.of_resource(Resource::Group(group)).next().is_some()
         };
         let groups = self.contents.groups.iter().map(|group| group.name.as_str());
@@ -220,7 +244,12 @@ impl Restore<'_> {
         if part == Part::Users && !later.users.is_empty() {
             self.warn_of_file_passwords(last).await;
         }
-        if part == Part::Acls {
+        if part == Part::Acls && !self.options.restores(part) {
+            let later = saved_in(later);
+            for topic in saved.topics.iter().filter(|_| later.mode >= AclMode::Open) {
+                gains.add_later_limits(self.live, [&self.saved.acls, &later.acls], saved_name(topic), &topic.name);
+            }
+        } else if part == Part::Acls {
             let (restored, later) =
                 (self.with_live(saved), Protection { mode: later.acl_mode, ..self.with_live(later) });
             gains.add_open_cluster(&restored, saved.acl_mode, &later);

@@ -101,6 +101,8 @@ pub struct Exposed<'a> {
     pub topics: Vec<&'a str>,
     /// For [`Cause::FurtherReaders`] and [`Cause::FurtherWriters`].
     pub principals: BTreeSet<&'a str>,
+    /// One of them gains by a denial that the cluster lacks.
+    pub lacks_denial: bool,
 }
 
 /// The resources of a cluster in use, to which a restore adds saved ACLs.
@@ -174,6 +176,7 @@ impl<'a> Comparison<'a> {
                     found.entry(Exposure { barrier, cause, needs_consent: has_held && is_unmeant }).or_default();
                 exposed.topics.push(topic.name);
                 exposed.principals.extend(acls.iter().map(|&acl| acl.principal.as_str()));
+                exposed.lacks_denial |= acls.iter().any(|acl| acl.permission == Permission::Deny);
             };
             if let Some((cause, is_unmeant)) = self.weaker_mode(before.mode) {
                 add(cause, is_unmeant, &[]);

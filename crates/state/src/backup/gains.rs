@@ -7,6 +7,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::exposure::{AclMode, Protection};
+use super::readers::Readers;
 use crate::access::acl::{Acls, Permission, Resource};
 
 /// The stored keys of each user, one for each mechanism. They differ with the password, and also with the salt.
@@ -57,6 +58,21 @@ impl Gains {
         }
     }
 
+    /// For a restore without ACLs: adds what `own` leaves open of a topic, and `other` has closed since the `point`.
+    pub fn add_later_limits(&mut self, own: &Protection, [point, other]: [&Acls; 2], saved_name: &str, name: &str) {
+        let (before, later) = (Readers::of(point, saved_name), Readers::of(other, saved_name));
+        if later.has_acls && !later.limits_nothing && !before.has_acls && own.is_open(Resource::Topic(name)) {
+            self.add(Gain::OpenTopic, name);
+        }
+        // A copy gets the readers and the denials of its old name.
+        let gained = [saved_name, name].into_iter().flat_map(|name| later.gained_in(&Readers::of(&own.acls, name)));
+        for acl in gained.filter(|acl| acl.permission == Permission::Deny) {
+            if !point.contains(acl) && !own.acls.contains(acl) {
+                self.add(Gain::Denial, &acl.principal);
+            }
+        }
+    }
+
     /// Adds those of the `topics` that `other` closes by their first ACL.
     pub fn add_open_topics<'a>(&mut self, own: &Protection, other: &Acls, topics: impl Iterator<Item = &'a str>) {
         let has_acl = |acls: &Acls, topic| acls.of_resource(Resource::Topic(topic)).next().is_some();
@@ -95,12 +111,14 @@ impl Gains {
 
 /// Returns whether a continued restore takes the `later` users or ACLs, by those that its first run has left `live`.
 ///
-/// The saved cluster may have changed since that run, so a lack of what only the `earlier` state has counts too.
+/// The saved cluster may have changed since that run, so a lack of what only the `earlier` state has counts too,
+/// unless that run has not restored this part.
 /// If they show neither state, it does so if it `avoids_earlier`.
 pub fn takes_later<T: Ord>(live: &BTreeSet<T>, [earlier, later]: [&BTreeSet<T>; 2], avoids_earlier: bool) -> bool {
     let has_earlier = earlier.difference(later).any(|it| live.contains(it));
     let has_later = earlier != later && later.difference(earlier).all(|it| live.contains(it));
-    !has_earlier && (has_later || avoids_earlier || !earlier.is_subset(later))
+    let has_shared = !earlier.is_disjoint(later) && earlier.intersection(later).all(|it| live.contains(it));
+    !has_earlier && (has_later || avoids_earlier || (has_shared && !earlier.is_subset(later)))
 }
 
 /// The same for users. A restore keeps the cluster's own password of a user, so such a user shows neither state.
@@ -143,7 +161,24 @@ mod tests {
         assert_eq!(takes("ab", "ab", "ac"), [false, false]);
         assert_eq!(takes("a", "a", "ad"), [false, true], "a denial has come since the first run");
         assert_eq!(takes("a", "ab", "ac"), [true, true], "the first run has left b out, and c has come since");
+        assert_eq!(takes("", "ab", "ac"), [false, true], "the first run has restored topics by name");
         assert!(!takes("a", "a", "a")[0]);
+    }
+
+    #[test]
+    fn a_topic_by_name_lacks_the_later_limits_of_its_saved_name() {
+        let acl = |permission, who| topic_acl("t", permission, Operation::Read, who, WILDCARD);
+        let (public, denial) = (acl(Permission::Allow, "User:*"), acl(Permission::Deny, "User:eve"));
+        let acls = |acls: &[&crate::access::acl::Acl]| Acls::default().with(acls.iter().copied().cloned());
+        let kinds = |mode, own: &[_], point: &[_], other: &[_]| {
+            let mut gains = Gains::default();
+            gains.add_later_limits(&Protection { acls: acls(own), mode }, [&acls(point), &acls(other)], "t", "x.t");
+            Vec::from_iter(gains.iter().map(|(gain, _)| gain))
+        };
+        assert_eq!(kinds(AclMode::Closed, &[&public], &[&public], &[&public, &denial]), [Gain::Denial]);
+        assert_eq!(kinds(AclMode::Closed, &[&public, &denial], &[&public], &[&public, &denial]), []);
+        assert_eq!(kinds(AclMode::Open, &[], &[], &[&denial]), [Gain::OpenTopic]);
+        assert_eq!(kinds(AclMode::Closed, &[], &[], &[&denial]), []);
     }
 
     #[test]

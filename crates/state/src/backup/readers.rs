@@ -79,10 +79,12 @@ pub fn topic_acl(topic: &str, permission: Permission, operation: Operation, prin
 /// Returns the ACLs whose principals can write to a topic, delete it or change it only under the `new` ACLs.
 pub(super) fn further_writers<'a>(old: &'a Acls, new: &'a Acls, topic: &'a str) -> Vec<&'a Acl> {
     let gained = |operation| Readers::by(operation, old, topic).gained_in(&Readers::by(operation, new, topic));
-    [Operation::Write, Operation::Delete, Operation::Alter, Operation::AlterConfigs]
-        .into_iter()
-        .flat_map(gained)
-        .collect()
+    let operations = [Operation::Write, Operation::Delete, Operation::Alter, Operation::AlterConfigs];
+    // Delete on the cluster applies to every topic.
+    let deletes =
+        |acl: &&Acl| acl.permission == Permission::Allow && matches!(acl.operation, Operation::Delete | Operation::All);
+    let of_cluster = new.of_resource(Resource::Cluster).filter(deletes).filter(|acl| !old.contains(acl));
+    operations.into_iter().flat_map(gained).chain(of_cluster).collect()
 }
 
 impl<'a> Readers<'a> {

@@ -163,6 +163,16 @@ fn a_further_writer_is_named() {
     assert_eq!(with(Operation::Delete), [(Cause::FurtherWriters, false)]);
     assert_eq!(with(Operation::All), [(Cause::FurtherReaders, true)]);
     assert!(with(Operation::Describe).is_empty());
+    let of_cluster = Acl {
+        resource_type: ResourceType::Cluster,
+        name: "kafka-cluster".into(),
+        operation: Operation::All,
+        ..other.clone()
+    };
+    assert_eq!(
+        causes(&saved, &protection(AclMode::Closed, &[&reader, &of_cluster]), PAY),
+        [(Cause::FurtherWriters, false)]
+    );
 }
 
 #[test]
