@@ -2,6 +2,7 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use super::problems::{EXAMPLES_MAX, bytes_text, time_text};
 use super::{Examination, Problem, Severity};
@@ -77,17 +78,20 @@ pub(super) fn problem(examination: &Examination) -> Option<Problem> {
         0 => "no upload waits".into(),
         bytes => format!("uploads are {} and {} behind", bytes_text(bytes), time_text(lag_ms)),
     };
-    let (severity, code, title, fix) = match all
-        .values()
-        .filter_map(|status| status.error.as_ref())
-        .min_by_key(|error| rank(error).0)
-    {
-        Some(error) => (
-            Severity::Degraded,
-            "TIER_FAILING",
-            format!("tiering fails ({lag}): {error}"),
-            "run `chronik-server config check --online` on the node. Segments stay on the disks until they are uploaded",
-        ),
+    let failing = || all.iter().filter_map(|(name, status)| Some((name, status.error.as_ref()?)));
+    let (severity, code, title, fix) = match failing().min_by_key(|(_, error)| rank(error).0) {
+        // The error may advise to delete records, so it needs its partition.
+        Some((name, error)) => {
+            let others = failing().filter(|(other, _)| *other != name).take(EXAMPLES_MAX);
+            let others = Vec::from_iter(others.map(|(other, _)| other.as_str())).join(", ");
+            let further = if others.is_empty() { others } else { format!("; further failures: {others}") };
+            (
+                Severity::Degraded,
+                "TIER_FAILING",
+                format!("tiering fails ({lag}{further}) for {name}: {error}"),
+                "run `chronik-server config check --online` on the node. Segments stay on the disks until they are uploaded",
+            )
+        }
         None if lag_ms >= REPORTED_LAG_MS => (
             Severity::Note,
             "TIER_BEHIND",
@@ -103,6 +107,16 @@ pub(super) fn problem(examination: &Examination) -> Option<Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_error_names_its_partition_and_the_others_that_fail() {
+        let mut examination = Examination::new(Some(1), []);
+        for topic in ["orders", "payments"] {
+            examination.tiered(topic, 0, &TierStatus { error: Some("lost".into()), ..TierStatus::default() });
+        }
+        let title = problem(&examination).unwrap().title;
+        assert_eq!(title, "tiering fails (no upload waits; further failures: payments-0) for orders-0: lost");
+    }
 
     #[test]
     fn a_last_copy_in_an_old_log_comes_before_an_unchecked_one() {
