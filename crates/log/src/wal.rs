@@ -91,6 +91,10 @@ pub(crate) struct Wal {
     wants_spare: AtomicBool,
     /// The sizes of all files that were created since the start.
     allocated_bytes: AtomicU64,
+    /// Held while a file is allocated for appends.
+    allocating: Mutex<()>,
+    /// The disk has no space for two threads that each allocate the next file.
+    is_space_short: AtomicBool,
     /// The bytes that appends can place without a file call; `u64::MAX` while they need not wait for a file.
     room_bytes: AtomicU64,
     fatal: OnceLock<Fatal>,
@@ -257,6 +261,11 @@ impl Wal {
             if let Some(fatal) = self.fatal() {
                 return Err(fatal.clone().into());
             }
+            if let Some(reserved) = self.try_reserve(entry) {
+                return Ok(reserved);
+            }
+            let _turn = self.allocation_turn();
+            // Another thread may have added a file meanwhile.
             if let Some(reserved) = self.try_reserve(entry) {
                 return Ok(reserved);
             }

@@ -123,3 +123,18 @@ fn an_idle_store_gives_its_surplus_files_to_a_paused_replica() {
     storage.flush_step(1, false).unwrap();
     assert!(!log.lacks_catch_up_space(CatchUp::Spare), "{:?}", disk.files_below(Path::new("/data/wal")));
 }
+
+#[test]
+fn a_replica_that_outruns_upkeep_notices_that_another_program_has_filled_the_disk() {
+    let disk = SimDisk::new(Random::new(1));
+    let storage = Storage::open(Arc::new(disk.clone()), options(FILE_BYTES), 1).unwrap().0;
+    let log = storage.create(LogId { topic: TopicId([7; 16]), partition: 0 }, LogConfig::default()).unwrap();
+    let capacity = disk.used_bytes() + RESERVE_BYTES + 6 * FILE_BYTES;
+    disk.set_faults(Faults { capacity: Some(capacity), ..Faults::default() });
+    while !log.lacks_catch_up_space(CatchUp::Spare) {
+        storage.allocate_wal_file().unwrap();
+        append(&storage, &log);
+    }
+    storage.upkeep(1, false).unwrap();
+    assert!(capacity - disk.used_bytes() >= RESERVE_BYTES, "{} bytes", capacity - disk.used_bytes());
+}

@@ -37,6 +37,17 @@ impl Storage {
         shared.free_bytes.store(free.saturating_sub(reserve), Ordering::Relaxed);
         shared.full.store(free < reserve || lacks_inodes, Ordering::Relaxed);
         shared.scarce.store(free < reserve / 2, Ordering::Relaxed);
+        shared.wal.note_short_space(shared.is_nearly_full());
+    }
+
+    /// Looks at the space for replicas that have caught up since the last look. They can outrun upkeep by many files.
+    pub(super) fn check_catch_up_space(&self) {
+        let (shared, counts) = (&self.shared, self.shared.space_counts());
+        if shared.wants_space_check()
+            && let Ok(space) = self.disk_space()
+        {
+            shared.note_catch_up_space(&counts, space.usable_bytes);
+        }
     }
 
     /// Returns whether upkeep would refuse appends if it found this `space`. It looks only when it has work.

@@ -78,7 +78,11 @@ impl Storage {
     /// # Errors
     /// The storage has stopped.
     pub fn allocate_wal_file(&self) -> Result<(), Fatal> {
-        if self.wants_wal_file() { self.shared.wal.allocate_spare() } else { Ok(()) }
+        if !self.wants_wal_file() {
+            return Ok(());
+        }
+        self.check_catch_up_space();
+        self.shared.wal.allocate_spare()
     }
 
     /// Whether [`Storage::upkeep`] has to make room for `bytes`. Otherwise [`Storage::flush`] or a round makes it.

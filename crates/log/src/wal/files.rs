@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::MutexGuard;
+
 use super::entry::{EntryKind, FILE_HEADER_BYTES, FileHeader, Lsn};
 use super::overwritten::Checked;
 use super::{NewEntry, Placing, Wal, WalOptions};
@@ -166,6 +168,10 @@ impl Wal {
         if !self.is_running_out() {
             return Ok(());
         }
+        let _turn = self.allocation_turn();
+        if !self.is_running_out() {
+            return Ok(());
+        }
         match self.new_spare(self.options.file_bytes) {
             Ok(spare) => self.add_spare(spare),
             Err(_) => {
@@ -175,6 +181,20 @@ impl Wal {
             }
         }
         self.check()
+    }
+
+    /// Notes whether the disk is nearly full.
+    pub(crate) fn note_short_space(&self, is_short: bool) {
+        self.is_space_short.store(is_short, Ordering::Relaxed);
+    }
+
+    /// Waits for another thread's allocation on a nearly full disk. Elsewhere a second file is better than a wait.
+    pub(super) fn allocation_turn(&self) -> Option<MutexGuard<'_, ()>> {
+        if self.is_space_short.load(Ordering::Relaxed) {
+            Some(self.allocating.lock())
+        } else {
+            self.allocating.try_lock()
+        }
     }
 
     pub(super) fn note_room(&self, placing: &Placing) {

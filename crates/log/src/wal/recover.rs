@@ -280,6 +280,8 @@ impl Opening<'_> {
             batch_memory: Mutex::default(),
             wants_spare: AtomicBool::new(false),
             allocated_bytes: AtomicU64::new(0),
+            allocating: Mutex::default(),
+            is_space_short: AtomicBool::new(false),
             room_bytes: AtomicU64::new(u64::MAX),
             fatal: OnceLock::new(),
             disk_calls: DiskCalls::default(),

@@ -42,6 +42,7 @@ pub(crate) struct SpaceCheck {
 impl Shared {
     pub(crate) fn count_catch_up(&self, bytes: u64) {
         self.catch_up_space.appended_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.wal.note_short_space(self.is_nearly_full());
     }
 
     /// A record takes space in its segment. The write-ahead log takes whole files, and can take two for few records.
@@ -89,6 +90,11 @@ impl Shared {
         let space = &self.catch_up_space;
         space.is_check_wanted.store(false, Ordering::Relaxed);
         space.checked_bytes.store(space.appended_bytes.load(Ordering::Relaxed), Ordering::Relaxed);
+        self.space_counts()
+    }
+
+    /// The same for a look that does not replace the next one of upkeep.
+    pub(crate) fn space_counts(&self) -> SpaceCheck {
         let taken_bytes = self.taken_bytes();
         let unwritten_bytes = self.tail_bytes.load(Ordering::Relaxed) + self.references.unwritten_bytes();
         SpaceCheck { taken_bytes, unwritten_bytes }
