@@ -138,6 +138,11 @@ impl RestoreOptions {
         }
     }
 
+    /// Returns the text that stands before the names of the restored groups.
+    pub(super) fn prefix_of_groups(&self) -> &str {
+        self.group_prefix.as_deref().or(self.prefix.as_deref()).unwrap_or_default()
+    }
+
     /// Returns whether all topics come back under their own names.
     pub(super) fn is_whole(&self) -> bool {
         self.transfer.topics.is_empty() && self.prefix.is_none() && self.rename.is_empty()

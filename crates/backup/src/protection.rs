@@ -1,5 +1,6 @@
 //! Reads the ACLs of a cluster, the way in which its nodes apply them, and the rights of the user on it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use chronik_client::messages::DescribeClusterRequest;
@@ -7,8 +8,10 @@ use chronik_client::{Cluster, To, Topics, Versions, message};
 use chronik_operations::acls::{self, known_acl};
 use chronik_operations::configs::{BROKER, describe};
 use chronik_operations::if_served;
+use chronik_operations::moves::registered;
 use chronik_state::access::acl::{Acls, Operation};
 use chronik_state::backup::exposure::{AclMode, Protection};
+use chronik_state::backup::readers::ANONYMOUS;
 use chronik_tier::backup::Contents;
 use futures_util::future::join_all;
 
@@ -17,6 +20,7 @@ use crate::requests::{check, not_yet};
 
 /// A node that is silent for so long holds up neither a point nor a restore.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+const AUTHENTICATES: &str = "chronik.authenticates";
 
 /// The operations that the user may perform on a resource, as the bits of KIP-430.
 #[derive(Clone, Copy)]
@@ -28,6 +32,21 @@ pub(crate) struct Live {
     pub(crate) protection: Protection,
     pub(crate) strictest_mode: AclMode,
     pub(crate) rights: Rights,
+    /// Each listener demands a login or a certificate. `None` if no node denies that, and one does not tell.
+    pub(crate) authenticates: Option<bool>,
+    /// A node has `User:ANONYMOUS` as a super user.
+    pub(crate) trusts_anonymous: bool,
+    /// The nodes that are stopped or have not told their mode.
+    pub(crate) silent_nodes: Vec<i32>,
+}
+
+/// The settings of one node.
+#[derive(Clone, Copy)]
+struct NodeAccess {
+    mode: AclMode,
+    /// `None` if it has not told.
+    authenticates: Option<bool>,
+    trusts_anonymous: bool,
 }
 
 impl Rights {
@@ -49,13 +68,34 @@ impl Live {
     pub(crate) async fn read(cluster: &Cluster) -> Result<Live, Error> {
         let rights = Rights::on_cluster(cluster).await?;
         if !rights.allow(Operation::Describe) {
-            return Ok(Live { protection: Protection::default(), strictest_mode: AclMode::Unknown, rights });
+            return Ok(Live {
+                protection: Protection::default(),
+                strictest_mode: AclMode::Unknown,
+                rights,
+                authenticates: None,
+                trusts_anonymous: false,
+                silent_nodes: Vec::new(),
+            });
         }
         let (stored, _) = acls::read_stored(cluster).await?;
-        let (modes, _) = modes(cluster, rights).await?;
-        let mode = modes.iter().copied().min().ok_or_else(|| not_yet("no node tells whether it checks ACLs"))?;
+        let (nodes, mut silent_nodes) = ask_nodes(cluster, rights).await?;
+        let modes = || nodes.values().map(|node| node.mode);
+        let mode = modes().min().ok_or_else(|| not_yet("no node tells whether it checks ACLs"))?;
         let protection = Protection { acls: Acls::default().with(stored.iter().filter_map(known_acl)), mode };
-        Ok(Live { protection, strictest_mode: modes.into_iter().fold(mode, Ord::max), rights })
+        if let Some(all) = registered(cluster).await? {
+            silent_nodes = all.into_iter().filter(|id| !nodes.contains_key(id)).collect();
+        }
+        let trusts_anonymous = nodes.values().any(|node| node.trusts_anonymous);
+        let told = || nodes.values().map(|node| node.authenticates);
+        let authenticates = told().find(|told| *told == Some(false)).or(told().min()).flatten();
+        Ok(Live {
+            protection,
+            strictest_mode: modes().fold(mode, Ord::max),
+            rights,
+            authenticates,
+            trusts_anonymous,
+            silent_nodes,
+        })
     }
 
     /// Returns whether a node has ACLs enabled.
@@ -64,21 +104,28 @@ impl Live {
     }
 }
 
-/// Enters all ACLs into `contents`, also disabled ones, with the mode of the strictest node. `previous` is that of the last point.
-pub(crate) async fn save(cluster: &Cluster, contents: &mut Contents, previous: AclMode) -> Result<(), Error> {
+/// Enters all ACLs into `contents`, also disabled ones, with the mode of the strictest node. `previous` is the last point of a journal.
+pub(crate) async fn save(cluster: &Cluster, contents: &mut Contents, previous: Option<&Contents>) -> Result<(), Error> {
     let (stored, is_enforced) = acls::read_stored(cluster).await?;
-    let (modes, has_silent) = match is_enforced || !stored.is_empty() {
-        true => modes(cluster, Rights::on_cluster(cluster).await?).await?,
-        false => (Vec::new(), false),
-    };
-    let strictest = modes.into_iter().max();
+    let has_acls = is_enforced || !stored.is_empty();
+    // A cluster without any security does not wait for a slow node.
+    let (nodes, silent) =
+        match has_acls || previous.is_some_and(|it| it.authenticates) || controller_authenticates(cluster).await? {
+            true => ask_nodes(cluster, Rights::on_cluster(cluster).await?).await?,
+            false => Default::default(),
+        };
+    let strictest = nodes.values().map(|node| node.mode).max().filter(|_| has_acls);
     let mode = match is_enforced {
         true => strictest.filter(|mode| !mode.is_unenforced()).unwrap_or(AclMode::Enforced),
         false => strictest.unwrap_or(AclMode::Disabled),
     };
     // A node that has not told its default may still be closed.
-    let is_partial = has_silent || mode == AclMode::Enforced;
-    contents.acl_mode = if is_partial { mode.with_silent_node(previous) } else { mode };
+    let is_partial = (has_acls && !silent.is_empty()) || mode == AclMode::Enforced;
+    contents.acl_mode =
+        if is_partial { mode.with_silent_node(previous.map(|it| it.acl_mode).unwrap_or_default()) } else { mode };
+    let is_partial = !silent.is_empty() || nodes.values().any(|node| node.authenticates.is_none());
+    let earlier = previous.filter(|_| is_partial).map(|previous| previous.authenticates);
+    contents.authenticates = nodes.values().filter_map(|node| node.authenticates).chain(earlier).min() == Some(true);
     contents.acls = stored;
     Ok(())
 }
@@ -87,26 +134,43 @@ pub(crate) fn saved_in(contents: &Contents) -> Protection {
     Protection { acls: Acls::default().with(contents.acls.iter().filter_map(known_acl)), mode: contents.acl_mode }
 }
 
-/// Returns the modes of the nodes that answer, and whether one is silent. They differ while a change of `[acl]` is rolled out.
-async fn modes(cluster: &Cluster, rights: Rights) -> Result<(Vec<AclMode>, bool), Error> {
-    let brokers = cluster.metadata(Topics::None).await?.brokers;
+async fn controller_authenticates(cluster: &Cluster) -> Result<bool, Error> {
+    let Some(controller) = cluster.metadata(Topics::None).await?.controller else { return Ok(false) };
     let brief = cluster.with_total_timeout(cluster.time_left().min(NODE_TIMEOUT));
-    let modes = join_all(brokers.keys().map(|id| mode_of(&brief, *id, rights))).await;
-    let has_silent = modes.iter().any(Result::is_err);
-    Ok((modes.into_iter().flatten().collect(), has_silent))
+    Ok(configs_of(&brief, controller).await.get(AUTHENTICATES).is_some_and(|value| value == "true"))
 }
 
-async fn mode_of(cluster: &Cluster, id: i32, rights: Rights) -> Result<AclMode, Error> {
+/// Returns the settings of the running nodes that answer, and the other running ones. They differ while a change is rolled out.
+async fn ask_nodes(cluster: &Cluster, rights: Rights) -> Result<(BTreeMap<i32, NodeAccess>, Vec<i32>), Error> {
+    let brokers = cluster.metadata(Topics::None).await?.brokers;
+    let brief = cluster.with_total_timeout(cluster.time_left().min(NODE_TIMEOUT));
+    let answers = join_all(brokers.keys().map(|id| ask_node(&brief, *id, rights))).await;
+    let nodes = BTreeMap::from_iter(brokers.keys().zip(answers).filter_map(|(id, answer)| Some((*id, answer.ok()?))));
+    let silent = brokers.into_keys().filter(|id| !nodes.contains_key(id)).collect();
+    Ok((nodes, silent))
+}
+
+async fn ask_node(cluster: &Cluster, id: i32, rights: Rights) -> Result<NodeAccess, Error> {
     let mode = acls::mode_of(cluster, id).await?;
-    if mode != AclMode::Enforced || !rights.allow(Operation::DescribeConfigs) {
-        return Ok(mode);
+    if !rights.allow(Operation::DescribeConfigs) {
+        return Ok(NodeAccess { mode, authenticates: None, trusts_anonymous: false });
     }
+    let configs = configs_of(cluster, id).await;
+    let flag = |name: &str| configs.get(name)?.parse::<bool>().ok();
+    let trusts_anonymous =
+        configs.get("super.users").is_some_and(|users| users.split(';').any(|user| user == ANONYMOUS));
+    let mode = match flag("allow.everyone.if.no.acl.found") {
+        _ if mode != AclMode::Enforced => mode,
+        Some(true) => AclMode::Open,
+        Some(false) => AclMode::Closed,
+        None => mode,
+    };
+    Ok(NodeAccess { mode, authenticates: flag(AUTHENTICATES), trusts_anonymous })
+}
+
+/// Returns the configs of a node, or none if it does not tell them.
+async fn configs_of(cluster: &Cluster, id: i32) -> BTreeMap<String, String> {
     let described =
         describe(cluster, BROKER, &[id.to_string().as_str()]).await.ok().and_then(|mut all| all.pop()?.ok());
-    let value = described.and_then(|mut found| found.effective.remove("allow.everyone.if.no.acl.found"));
-    Ok(match value.as_deref() {
-        Some("true") => AclMode::Open,
-        Some("false") => AclMode::Closed,
-        _ => mode,
-    })
+    described.map(|found| found.effective).unwrap_or_default()
 }

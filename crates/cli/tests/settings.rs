@@ -80,8 +80,13 @@ const SHOWN: &[(&str, &[&str])] = &[
 ];
 
 /// Configs of a broker that only tell what holds anyway.
-const TOLD_ONLY: &[&str] =
-    &["chronik.program", "group.streams.assignors", "inter.broker.listener.name", "offsets.topic.replication.factor"];
+const TOLD_ONLY: &[&str] = &[
+    "chronik.authenticates",
+    "chronik.program",
+    "group.streams.assignors",
+    "inter.broker.listener.name",
+    "offsets.topic.replication.factor",
+];
 
 /// Settings of Kafka that a file may have and that DescribeConfigs does not tell.
 const INTERNAL: &[&str] = &["producer.id.expiration.check.interval.ms"];

@@ -25,9 +25,9 @@ const NODES_PATIENCE: Duration = Duration::from_secs(60);
 /// A refusal may come from a node that lacks the newest metadata, so it counts only after so many attempts in a row.
 const REFUSALS_MAX: u32 = 10;
 
-const WEAKER_ACLS: &str = "give all nodes the table [acl] of the saved cluster, with `acl.enabled`, and its `sasl.admin_user`, and start \
-                           again. After an abandoned restore, start on empty data directories. To accept the wider \
-                           access, set `backup.allow_wider_access`. A cluster without ACLs cannot take saved \
+const WEAKER_ACLS: &str = "give all nodes the table [acl] of the saved cluster, with `acl.enabled`, its `sasl.admin_user`, and the logins \
+                           of its listeners and of [http], and start again. After an abandoned restore, start on empty data \
+                           directories. To accept the wider access, set `backup.allow_wider_access`. A cluster without ACLs cannot take saved \
                            ones: start it on empty data directories without the keys of [backup], and run \
                            `chronik-server backup restore --store URL --skip users,acls`";
 const IN_THE_WAY: &str = "if the cluster is in use, start it without the keys of [backup], delete the topics that `chronik-server \

@@ -21,8 +21,11 @@ fn by_kafka_names(config: &Config, listening: &[SocketAddr]) -> Vec<(&'static st
         .iter()
         .flat_map(|named| named.listen.iter().map(|address| format!("{}://{address}", named.name)));
     let listeners: Vec<_> = listening.iter().map(|address| format!("PLAINTEXT://{address}")).chain(named).collect();
+    let has_open_api = config.security.http.api != Some(false) && !config.api_authenticates();
+    let authenticates = !has_open_api && config.listeners().iter().all(|listener| listener.authenticates());
     let mut told = vec![
         ("broker.id", config.node_id.to_string()),
+        ("chronik.authenticates", authenticates.to_string()),
         ("chronik.program", config.program.clone()),
         ("listeners", listeners.join(",")),
         ("log.dirs", log_dirs(config)),

@@ -14,7 +14,6 @@ use chronik_operations::quotas::read_quotas;
 use chronik_operations::topics::named::select;
 use chronik_operations::{ask_coordinators, check, if_served, offsets};
 use chronik_state::backup::RESTORE_CONFIG;
-use chronik_state::backup::exposure::AclMode;
 use chronik_state::backup::hold::{HOLD_MS, HOLD_MS_MAX};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::metadata::topic_name::{METADATA_TOPIC, TRANSACTION_STATE};
@@ -138,7 +137,7 @@ async fn contents(create: &CreateOptions, cluster: &Cluster) -> Result<(Contents
                 configs::read_settings(cluster, Some(&mut lacks)).await.map(|settings| contents.settings = settings)
             }
             Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
-            Part::Acls => Box::pin(crate::protection::save(cluster, &mut contents, AclMode::Unknown)).await,
+            Part::Acls => Box::pin(crate::protection::save(cluster, &mut contents, None)).await,
             Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Error::from),
             Part::Schemas => schemas::find(cluster).await.map(|topic| registry = topic),
             // They follow the ends of the logs.

@@ -109,7 +109,7 @@ impl Definitions {
                     configs::keep_stopped_nodes(&mut contents.settings, &stored.settings, &point.metadata);
                 }),
                 Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
-                Part::Acls => Box::pin(protection::save(cluster, contents, stored.acl_mode)).await,
+                Part::Acls => Box::pin(protection::save(cluster, contents, Some(stored))).await,
                 Part::Quotas => read_quotas(cluster).await.map(|quotas| contents.quotas = quotas).map_err(Error::from),
             };
             match result {

@@ -176,6 +176,9 @@ fn report(
 fn describe(exposure: Exposure, exposed: &Exposed<'_>) -> String {
     let topics = listed("topic", &exposed.topics);
     let before = match exposure.barrier {
+        Barrier::Original if exposure.cause == Cause::FurtherWriters => {
+            format!("the old name of {topics} has fewer writers")
+        }
         _ if exposure.cause == Cause::FurtherWriters => format!("the saved cluster limited the writers of {topics}"),
         Barrier::SavedAcls => format!("the saved ACLs limit the readers of {topics}"),
         Barrier::Writers => format!("ACLs limit who writes to {topics} or changes it"),

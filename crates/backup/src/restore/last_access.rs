@@ -63,6 +63,8 @@ impl LastState {
             }
             point.acls = [later.acls.clone(), kept].concat();
             point.acl_mode = point.acl_mode.max(later.acl_mode);
+            // A later backup may lack this fact.
+            point.authenticates |= later.authenticates;
         }
         if !revoked.is_empty() {
             let (source, revoked) = (&self.source, describe(&revoked));

@@ -3,6 +3,7 @@
 //! The cluster holds all progress: [`RESTORE_CONFIG`](chronik_state::backup::RESTORE_CONFIG) names the restore of a topic,
 //! and the ends of its logs tell how far it is.
 
+mod access_checks;
 mod changes;
 mod choice;
 mod cut;
@@ -32,7 +33,6 @@ mod records;
 mod refusals;
 mod retention;
 mod retired;
-mod revocations;
 mod schema_ids;
 mod schema_versions;
 mod skipped;
@@ -148,7 +148,7 @@ pub async fn run(
     }
     subjects::warn_of_validation(&contents.topics, observer);
     Box::pin(refusals::check(cluster, &contents, &live)).await?;
-    let restore = revocations::Restore {
+    let restore = access_checks::Restore {
         options,
         cluster,
         summary: &summary,
@@ -157,14 +157,14 @@ pub async fn run(
         is_continued,
         saved: &saved,
         last_mode,
-        live: &live.protection,
+        live: &live,
         observer,
     };
     let mut wider = wider_access::WiderAccess::default();
     let checks = async {
         let (point, protections) = ((&summary, &contents, maker), (&saved, &live));
         let copies = Box::pin(exposure::check(options, cluster, point, protections, &mut wider, observer)).await?;
-        Box::pin(restore.check(&last_states, &mut wider)).await.map(|()| copies)
+        Box::pin(restore.check(&last_states, &copies, &mut wider)).await.map(|()| copies)
     };
     let checked = checks.await;
     let copies = wider.or(checked)?;

@@ -403,7 +403,6 @@ fn select(wanted: &[String], mut manifest: Manifest) -> Option<Manifest> {
 
 /// Renames topics and groups, and fits the offsets of the groups to the restored partitions.
 fn rename(options: &RestoreOptions, contents: &mut Contents) -> Result<(), Error> {
-    let prefix = options.prefix.as_deref().unwrap_or_default();
     let (mut by_old_name, mut new_names) = (BTreeMap::new(), BTreeSet::new());
     for topic in &mut contents.topics {
         let name = options.new_name(&topic.name);
@@ -415,7 +414,7 @@ fn rename(options: &RestoreOptions, contents: &mut Contents) -> Result<(), Error
     if let Some((old, _)) = options.rename.iter().find(|(old, _)| !by_old_name.contains_key(old)) {
         return Err(Error::NotRestored(old.clone()));
     }
-    let group_prefix = options.group_prefix.as_deref().unwrap_or(prefix);
+    let group_prefix = options.prefix_of_groups();
     for saved in contents.settings.iter_mut().filter(|saved| saved.resource_type == GROUP) {
         saved.name.insert_str(0, group_prefix);
     }

@@ -45,16 +45,17 @@ pub(super) fn plan(
             observer.remark(&harmless(&format!("{kind}: {}: {text}", listed("topic", topics))));
         }
     };
-    let denied = distinct(&copies.denials, |acl| acl.name.as_str());
+    let denials = || copies.denials.iter().chain(&copies.further_denials);
+    let denied = distinct(denials(), |acl| acl.name.as_str());
     let bare = Vec::from_iter(copies.bare.iter().map(String::as_str));
     if let Some(why) = obstacle(options, live) {
-        let principals = listed("principal", &distinct(&copies.denials, |acl| acl.principal.as_str()));
-        let text = format!("the ACLs that deny Read on the old name to {principals} do not apply, because {why}");
+        let principals = listed("principal", &distinct(denials(), |acl| acl.principal.as_str()));
+        let text = format!("the ACLs that deny access to the old name to {principals} do not apply, because {why}");
         remark("warning", &denied, &text);
         remark("warning", &bare, &format!("only the old name has ACLs, because {why}"));
         return Ok(CopyAcls::default());
     }
-    remark("note", &denied, "the restore adds the ACLs that deny Read on the old name");
+    remark("note", &denied, "the restore adds the denials of the old name");
     let (read, unread): (Vec<_>, Vec<_>) = bare.into_iter().partition(|copy| copies.admits_readers(copy));
     remark(
         "note",
@@ -71,7 +72,7 @@ pub(super) fn plan(
 
 /// Tells that an interrupted restore has not protected its copies.
 pub(super) fn warn_of_missing(copies: &CopyAcls, observer: &dyn Observer) {
-    let names = Vec::from_iter(BTreeSet::from_iter(copies.all().map(|acl| acl.name.as_str())));
+    let names = distinct(copies.all(), |acl| acl.name.as_str());
     if !names.is_empty() {
         observer.remark(&harmless(&format!(
             "warning: {}: the ACLs of the old name come in the last step. Before you open such a topic by hand, give it ACLs \
@@ -106,16 +107,36 @@ fn check_unseen(options: &RestoreOptions, copies: &str, observer: &dyn Observer)
     Err(Error::WiderAccess { what, fix: fix.to_owned() })
 }
 
-/// Adds the denials, and then opens the topics.
+/// Adds the ACLs of the copies, and opens the topics.
 pub(super) async fn deny_and_open(
     cluster: &Cluster,
     copies: &CopyAcls,
     topics: &[Topic],
     observer: &dyn Observer,
 ) -> Result<(), Error> {
-    let wanted = Vec::from_iter(copies.all());
-    let created = patiently(cluster, async || Ok(acls::create(cluster, &wanted).await?)).await;
-    created.map_err(|error| Error::InPart(Part::Acls, Box::new(error)))?;
+    let (before, after) = copies.around_opening();
+    create(cluster, &before).await?;
+    Box::pin(open_with_first_acls(cluster, copies, topics, observer)).await?;
+    create(cluster, &after).await.inspect_err(|_| {
+        let names = listed("topic", &distinct(after.iter().copied(), |acl| acl.name.as_str()));
+        let text = format!(
+            "warning: {names} is open, and lacks the denials of All and AlterConfigs on its old name. Add them"
+        );
+        observer.remark(&harmless(&text));
+    })
+}
+
+async fn create(cluster: &Cluster, wanted: &[&Acl]) -> Result<(), Error> {
+    let created = patiently(cluster, async || Ok(acls::create(cluster, wanted).await?)).await;
+    created.map_err(|error| Error::InPart(Part::Acls, Box::new(error)))
+}
+
+async fn open_with_first_acls(
+    cluster: &Cluster,
+    copies: &CopyAcls,
+    topics: &[Topic],
+    observer: &dyn Observer,
+) -> Result<(), Error> {
     match open(cluster, topics).await {
         Err(Error::Cluster(error)) if error.is_denied() && !copies.bare.is_empty() => {}
         opened => return opened,
@@ -149,6 +170,6 @@ async fn open(cluster: &Cluster, topics: &[Topic]) -> Result<(), Error> {
     configs::alter(cluster, configs::TOPIC, &changes).await
 }
 
-fn distinct(acls: &BTreeSet<Acl>, field: fn(&Acl) -> &str) -> Vec<&str> {
-    Vec::from_iter(BTreeSet::from_iter(acls.iter().map(field)))
+fn distinct<'a>(acls: impl Iterator<Item = &'a Acl>, field: fn(&Acl) -> &str) -> Vec<&'a str> {
+    Vec::from_iter(BTreeSet::from_iter(acls.map(field)))
 }

@@ -40,7 +40,9 @@ pub(super) async fn check(
             keep_topics_of(contents, &mut other.contents);
         }
         match &other {
-            Some(other) if is_compared => acls = saved_in(&other.contents),
+            Some(other) if is_compared => {
+                (acls, contents.authenticates) = (saved_in(&other.contents), other.contents.authenticates)
+            }
             None if is_compared => warn(format!("{source} has no ACLs to compare, so its topics may get more readers")),
             _ => {}
         }

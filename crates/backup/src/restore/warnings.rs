@@ -78,7 +78,7 @@ pub(super) fn of_group_configs(
     is_same_cluster: bool,
     observer: &dyn Observer,
 ) {
-    let keeps_names = options.group_prefix.as_ref().or(options.prefix.as_ref()).is_none_or(String::is_empty);
+    let keeps_names = options.prefix_of_groups().is_empty();
     let is_chosen = options.restores(Part::Settings) || options.transfer.skip.contains(&Part::Settings);
     if is_chosen || (is_same_cluster && keeps_names) {
         return;

@@ -6,7 +6,7 @@ mod tests;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use super::readers::{CopyAcls, Readers, further_writers};
+use super::readers::{CopyAcls, Readers, admit_anonymous, further_writers};
 use crate::access::acl::{Acl, Acls, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
 
 /// The way in which a node applies ACLs, from the weakest to the strictest.
@@ -157,7 +157,18 @@ impl Protection {
 
     /// Returns whether it enforces ACLs that every user may change.
     pub fn opens_cluster(&self) -> bool {
-        self.mode == AclMode::Open && !self.has_cluster_acl()
+        self.mode == AclMode::Open && self.is_open(Resource::Cluster)
+    }
+
+    /// Returns whether a client without a login could read, change or delete a resource.
+    pub fn admits_anonymous(&self, resource: Resource<'_>) -> bool {
+        self.is_open(resource) || admit_anonymous(&self.acls, resource)
+    }
+
+    /// Returns whether every user may use a `group`, although `self` limited who uses it under its `old_name`.
+    pub fn loses_group_limit(&self, old_name: &str, later: &Protection, group: &str) -> bool {
+        let has_acl = self.acls.of_resource(Resource::Group(old_name)).next().is_some();
+        self.mode >= AclMode::Open && (self.mode == AclMode::Closed || has_acl) && later.is_open(Resource::Group(group))
     }
 }
 
@@ -166,7 +177,9 @@ impl<'a> Comparison<'a> {
     pub fn exposures(&self, topics: &[RestoredTopic<'a>]) -> BTreeMap<Exposure, Exposed<'a>> {
         let mut found = BTreeMap::<Exposure, Exposed<'a>>::new();
         let again = Vec::from_iter(topics.iter().filter_map(|topic| self.beside_old_name(topic)));
-        for topic in topics.iter().chain(&again) {
+        for (topic, is_repeated) in
+            topics.iter().map(|topic| (topic, false)).chain(again.iter().map(|topic| (topic, true)))
+        {
             let before = if topic.namesake == Namesake::Original { self.originals } else { self.saved };
             let old = Readers::of(&before.acls, topic.saved_name);
             let Some(barrier) = barrier(topic, before, &old) else { continue };
@@ -193,8 +206,8 @@ impl<'a> Comparison<'a> {
                 add(Cause::FurtherReaders, !gained.iter().all(|acl| self.is_meant(acl, topic)), gained.as_slice());
             }
             // These see no record, and the user of the restore is often among them. So they are only named.
-            if topic.name == topic.saved_name && has_held && !self.is_own {
-                let mut writers = further_writers(&before.acls, &self.restored.acls, topic.name);
+            if has_held && !is_repeated && (topic.name != topic.saved_name || !self.is_own) {
+                let mut writers = further_writers(&before.acls, &self.restored.acls, topic.saved_name, topic.name);
                 writers.retain(|acl| !gained.contains(acl));
                 if !writers.is_empty() {
                     add(Cause::FurtherWriters, false, &writers);

@@ -9,14 +9,16 @@ use crate::access::acl::{
     ALL_PRINCIPALS, Acl, Acls, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD,
 };
 
-/// A denial of Read to this principal is the first ACL of a copy whose original has no readers to pass on.
-const ANONYMOUS: &str = "User:ANONYMOUS";
+/// The clients without a login. A denial of Read to them is the first ACL of a copy whose original has no readers to pass on.
+pub const ANONYMOUS: &str = "User:ANONYMOUS";
 
 /// The ACLs that renamed topics need.
 #[derive(Debug, Default)]
 pub struct CopyAcls {
     /// The denials of Read on the old names.
     pub denials: BTreeSet<Acl>,
+    /// The denials of other operations on the old names.
+    pub further_denials: BTreeSet<Acl>,
     /// The copies to which no ACL applies, although one applies to the old name.
     pub bare: Vec<String>,
     /// Their further ACLs, so that `acl.allow_everyone_if_no_acl_found` does not open them.
@@ -50,6 +52,11 @@ impl CopyAcls {
             self.first.extend(first);
         }
         self.denials.extend(denials);
+        let denied = merged.of_resource(Resource::Topic(original)).filter(|acl| acl.permission == Permission::Deny);
+        let is_missing =
+            |acl: &&Acl| acl.operation != Operation::Read && !Readers::by(acl.operation, merged, copy).denies(acl);
+        let on_copy = |acl: &Acl| topic_acl(copy, acl.permission, acl.operation, &acl.principal, &acl.host);
+        self.further_denials.extend(denied.filter(is_missing).map(on_copy));
     }
 
     /// Returns whether the further ACLs of a bare copy admit a reader.
@@ -59,7 +66,12 @@ impl CopyAcls {
 
     /// Returns the denials first, so that an interrupted restore allows no more than a complete one.
     pub fn all(&self) -> impl Iterator<Item = &Acl> {
-        self.denials.iter().chain(&self.first)
+        self.denials.iter().chain(&self.further_denials).chain(&self.first)
+    }
+
+    /// Returns those that the restore adds before it opens the copies, and those that could forbid it to open them.
+    pub fn around_opening(&self) -> (Vec<&Acl>, Vec<&Acl>) {
+        self.all().partition(|acl| ![Operation::All, Operation::AlterConfigs].contains(&acl.operation))
     }
 }
 
@@ -77,14 +89,28 @@ pub fn topic_acl(topic: &str, permission: Permission, operation: Operation, prin
 }
 
 /// Returns the ACLs whose principals can write to a topic, delete it or change it only under the `new` ACLs.
-pub(super) fn further_writers<'a>(old: &'a Acls, new: &'a Acls, topic: &'a str) -> Vec<&'a Acl> {
-    let gained = |operation| Readers::by(operation, old, topic).gained_in(&Readers::by(operation, new, topic));
+pub(super) fn further_writers<'a>(old: &'a Acls, new: &'a Acls, old_name: &'a str, name: &'a str) -> Vec<&'a Acl> {
+    let gained = |operation| Readers::by(operation, old, old_name).gained_in(&Readers::by(operation, new, name));
     let operations = [Operation::Write, Operation::Delete, Operation::Alter, Operation::AlterConfigs];
     // Delete on the cluster applies to every topic.
     let deletes =
         |acl: &&Acl| acl.permission == Permission::Allow && matches!(acl.operation, Operation::Delete | Operation::All);
     let of_cluster = new.of_resource(Resource::Cluster).filter(deletes).filter(|acl| !old.contains(acl));
     operations.into_iter().flat_map(gained).chain(of_cluster).collect()
+}
+
+/// Returns whether the ACLs of a resource let a client without a login do more than describe it, from any one host.
+pub(super) fn admit_anonymous(acls: &Acls, resource: Resource<'_>) -> bool {
+    let own = || acls.of_resource(resource).filter(|acl| [ANONYMOUS, ALL_PRINCIPALS].contains(&acl.principal.as_str()));
+    let operations = [Operation::Read, Operation::Write, Operation::Delete, Operation::Alter, Operation::AlterConfigs];
+    operations.into_iter().any(|operation| {
+        let with = |permission| {
+            own()
+                .filter(move |acl| acl.permission == permission && [operation, Operation::All].contains(&acl.operation))
+        };
+        with(Permission::Allow)
+            .any(|allowed| with(Permission::Deny).all(|denied| denied.host != WILDCARD && denied.host != allowed.host))
+    })
 }
 
 impl<'a> Readers<'a> {

@@ -60,6 +60,9 @@ pub struct Contents {
     /// Versions before 0.19 ignore it.
     #[serde(default, with = "AclModeName", skip_serializing_if = "AclMode::is_unknown")]
     pub acl_mode: AclMode,
+    /// Each listener of the cluster, and its HTTP API, demanded a login or a certificate. Versions up to 0.20.5 ignore it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub authenticates: bool,
     pub quotas: Vec<Quota>,
     #[serde(default, skip_serializing_if = "ServerState::is_empty")]
     pub state: ServerState,

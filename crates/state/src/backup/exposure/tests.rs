@@ -184,3 +184,36 @@ fn a_topic_that_all_may_read_keeps_its_other_limits() {
     assert!(causes(&saved, &protection(AclMode::Closed, &[&read(Allow, "User:ann", "*")]), PAY).is_empty());
     assert!(causes(&protection(AclMode::Closed, &[&total]), &protection(AclMode::Open, &[]), PAY).is_empty());
 }
+
+#[test]
+fn a_copy_gets_the_denials_of_all_operations() {
+    let denial = |operation, name| Acl { operation, ..read(Deny, "User:eve", name) };
+    let [write, delete, all] =
+        [Operation::Write, Operation::Delete, Operation::All].map(|it| move |name| denial(it, name));
+    let live = protection(AclMode::Closed, &[&write("p+"), &delete("*"), &all("pay")]).acls;
+    let mut copies = CopyAcls::default();
+    copies.add(&live, &live, "pay", "copy");
+    let (before, after) = copies.around_opening();
+    assert_eq!((before, after), (vec![&read(Deny, "User:eve", "copy"), &write("copy")], vec![&all("copy")]));
+}
+
+#[test]
+fn a_further_writer_of_a_copy_is_named() {
+    let writer = Acl { operation: Operation::Write, ..read(Allow, "User:eve", "old.+") };
+    let live = protection(AclMode::Closed, &[&writer]);
+    let copy = RestoredTopic { name: "old.pay", namesake: Namesake::Original, ..PAY };
+    assert_eq!(causes(&live, &live, copy), [(Cause::FurtherWriters, false)]);
+}
+
+#[test]
+fn an_acl_for_all_users_admits_clients_without_a_login() {
+    let (public, denial) = (read(Allow, "User:*", "p+"), read(Deny, "User:ANONYMOUS", "*"));
+    let admits = |mode, acls: &[&Acl]| protection(mode, acls).admits_anonymous(Resource::Topic("pay"));
+    assert!(admits(AclMode::Closed, &[&public]));
+    assert!(admits(AclMode::Closed, &[&Acl { operation: Operation::All, ..public.clone() }, &denial]));
+    assert!(admits(AclMode::Open, &[]) && admits(AclMode::LogOnly, &[&denial]));
+    assert!(admits(AclMode::Closed, &[&Acl { operation: Operation::Delete, ..public.clone() }]));
+    assert!(!admits(AclMode::Closed, &[&Acl { operation: Operation::Describe, ..public.clone() }]));
+    assert!(!admits(AclMode::Closed, &[&public, &denial]));
+    assert!(!admits(AclMode::Open, &[&read(Allow, "User:ann", "pay")]));
+}
