@@ -2,7 +2,7 @@
 //!
 //! Columns are only added, renamed or widened. So every file that was written stays valid, and no field ID is used twice.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::mem;
 
 use chronik_iceberg::{Field as Column, Type as ColumnType};
@@ -13,7 +13,9 @@ use crate::identity::{Compared, Evidence, Names, Rivals, Scope, assign, needs_ot
 use crate::inherited;
 use crate::layout::{Layout, ROOT_ID};
 use crate::limits::{COLUMNS_MAX, DEPTH_MAX, MAPPING_BYTES_MAX};
-use crate::mapping::{FIRST_RESERVED_FIELD_ID, FirstUse, Mapping, Origin, Origins, PARTITION_FIELD_ID};
+use crate::mapping::{
+    FIRST_RESERVED_FIELD_ID, FirstUse, Mapping, Origin, Origins, PARTITION_FIELD_ID, TEXT_COLUMN, name_hash,
+};
 use crate::step::{Action, Step};
 
 /// The type of a topic's values, and how they become rows.
@@ -148,6 +150,7 @@ impl Evolver<'_> {
         let is_branch = members.struct_name.is_none();
         let siblings: HashSet<&str> = members.fields.iter().map(|field| field.name.as_str()).collect();
         let found = self.find(columns, members, scope);
+        self.note_reused_aliases(columns, members, &found);
         let (mut steps, mut unnamed) = (skips(members.fields.len()), Vec::new());
         let (last_used, mut filled) = (self.source.last_used_column_id.unwrap_or(i32::MAX), HashSet::new());
         let unfilled = self.unfilled(columns, &found);
@@ -197,6 +200,9 @@ impl Evolver<'_> {
                 }
             }
         }
+        if !unnamed.is_empty() && !is_branch {
+            self.note_case_twins(columns);
+        }
         let mut names = Names::of(columns, depth == 1);
         unnamed.sort_by_key(|id| (self.before.is_new_property(&self.origins[id]), needs_other_name(&self.origins[id])));
         for id in unnamed {
@@ -207,6 +213,51 @@ impl Evolver<'_> {
             columns[index].name = names.take(&wanted);
         }
         Ok(steps)
+    }
+
+    /// A version that renames a field, and gives its name to another, leaves the values of both in one column.
+    fn note_reused_aliases(&mut self, columns: &[Column], members: Members<'_>, found: &[Option<(usize, Evidence)>]) {
+        let added = members.with_columns().filter(|(position, _)| found[*position].is_none());
+        let aliases = HashSet::<&String>::from_iter(added.flat_map(|(_, field)| &field.aliases));
+        let schema_id = self.source.schema_id;
+        for (index, _) in found.iter().flatten().filter(|(_, evidence)| *evidence == Evidence::Name) {
+            let origin = self.origins.get_mut(&columns[*index].id);
+            if let Some(origin) = origin.filter(|origin| origin.schema < schema_id && aliases.contains(&origin.name)) {
+                origin.reused_from.get_or_insert(schema_id);
+            }
+        }
+    }
+
+    /// Engines ignore case, so the query for a new field gets an earlier one that has its name in another case.
+    fn note_case_twins(&mut self, columns: &[Column]) {
+        // The columns of this table come first, then the first columns of the replaced one, and then its second ones.
+        let age = |id: i32, origin: &Origin| {
+            let was_split = self.before.inherited_splits.contains(&name_hash(&origin.name));
+            (id > self.before.last_column_id).then_some((self.before.is_new_property(origin), was_split))
+        };
+        let mut aged = Vec::from_iter(columns.iter().filter_map(|column| {
+            let origin = self.origins.get(&column.id)?;
+            Some((age(column.id, origin), column.id, origin.name.as_str()))
+        }));
+        aged.sort_unstable();
+        let mut oldest = HashMap::new();
+        let twins = Vec::from_iter(aged.into_iter().filter_map(|own @ (age, id, name)| {
+            let (twin_age, twin_id, twin_name) = *oldest.entry(name.to_lowercase()).or_insert(own);
+            (twin_age < age && twin_name != name).then_some((id, twin_id))
+        }));
+        for (id, twin_id) in twins {
+            self.origins.entry(id).and_modify(|origin| _ = origin.split_from.get_or_insert(twin_id));
+        }
+    }
+
+    /// Returns whether a field may go to a column, if that or the field is the [`TEXT_COLUMN`] of values without a schema.
+    fn keeps_text_apart(&self, origin: &Origin) -> bool {
+        match origin.is_declared_text {
+            _ if origin.name != TEXT_COLUMN || self.parent_id != ROOT_ID => true,
+            Some(is_declared) => is_declared != (self.source.only_column == TEXT_COLUMN),
+            // A column of an earlier version keeps its sources, and gets no registered schema as a further one.
+            None => origin.schema > 0 || self.source.schema_id == 0,
+        }
     }
 
     /// Returns whether a column that no member fills may have the other values of a `field` that gets a new one.
@@ -225,9 +276,25 @@ impl Evolver<'_> {
         };
         // The values of a struct that becomes a union, or back, go to other members.
         (depth > 1 && !members.may_fill(origin))
+            || (depth == 1 && self.reshapes_json(column, field, members))
             || scope.may_continue(field, origin)
             || (members.struct_name.is_none() && may_succeed(field, column, origin))
             || may_be_renamed()
+    }
+
+    /// Returns whether a JSON Schema has changed the whole value between an object with properties, a union, and anything else.
+    /// The records and unions of Avro in one topic are different events.
+    fn reshapes_json(&self, column: &Column, field: &Field, members: Members<'_>) -> bool {
+        let origin = &self.origins[&column.id];
+        let is_whole = |name: &str, is_open: bool| name == self.source.only_column && is_open;
+        let was_whole = is_whole(&origin.name, origin.is_json || matches!(column.kind, ColumnType::Map(..)));
+        let becomes_whole = is_whole(&field.name, is_json(&field.kind) || matches!(shape(&field.kind), Shape::Map(..)));
+        let has_changed = match members.struct_name {
+            None => !members.may_fill(origin),
+            Some("") => origin.is_branch || was_whole || becomes_whole,
+            Some(_) => false,
+        };
+        has_changed && self.source.schema_id > 0 && origin.is_of_json_schema()
     }
 
     /// Returns the indexes of the columns that have an origin, and that no member has `found`.
@@ -254,7 +321,11 @@ impl Evolver<'_> {
     fn find(&self, columns: &[Column], members: Members<'_>, scope: Scope<'_>) -> Vec<Option<(usize, Evidence)>> {
         let mut candidates = vec![Vec::new(); members.fields.len()];
         for (index, column) in columns.iter().enumerate() {
-            let Some(origin) = self.origins.get(&column.id).filter(|origin| members.may_fill(origin)) else { continue };
+            let Some(origin) =
+                self.origins.get(&column.id).filter(|origin| members.may_fill(origin) && self.keeps_text_apart(origin))
+            else {
+                continue;
+            };
             let rivals = if origin.former.is_empty() { Rivals::default() } else { self.rivals(columns, index) };
             for (position, field) in members.with_columns() {
                 let holds =
@@ -302,6 +373,7 @@ impl Evolver<'_> {
                 name: field.name.clone(),
                 is_json: is_json(&field.kind),
                 is_branch,
+                is_declared_text: (field.name == TEXT_COLUMN).then_some(self.source.only_column != TEXT_COLUMN),
                 first,
                 split_from,
                 ..Origin::default()

@@ -215,7 +215,9 @@ impl Scope<'_> {
         match (on_old_number, on_new_number) {
             (Some(field), None) => origins.iter().all(|other| other.name != field.name),
             (None, Some(other)) => fields.iter().all(|field| field.name != other.name),
-            _ => false,
+            // Two fields have exchanged their names, or their places.
+            (Some(field), Some(other)) => field.name == other.name,
+            (None, None) => false,
         }
     }
 
@@ -378,7 +380,7 @@ fn is_numbered_by_position(message: &str) -> bool {
 }
 
 /// Returns the end of the name of a field's second column.
-fn suffix(kind: &ColumnType, is_json: bool) -> String {
+pub(crate) fn suffix(kind: &ColumnType, is_json: bool) -> String {
     match kind {
         ColumnType::String if is_json => "json".to_owned(),
         ColumnType::Decimal { .. } => "decimal".to_owned(),

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_iceberg::{Field as Column, Type};
 
+use crate::identity::suffix;
 use crate::mapping::{Mapping, Origin, Origins, name_hash};
 use crate::paths;
 
@@ -21,16 +22,31 @@ impl Mapping {
         let mut inherited_renames = self.inherited_renames.clone();
         collect_renames(&self.fields, &[String::new()], &self.origins, &mut inherited_renames);
         let properties = self.origins.values().filter(|origin| origin.is_of_json_schema());
+        let splits = properties.clone().filter(|origin| origin.split_from.is_some());
+        let inherited_splits = splits.map(|origin| name_hash(&origin.name)).collect();
         let inherited_properties = properties.map(|origin| name_hash(&origin.name)).collect();
-        let mut inherited_paths = self.raw_paths.clone();
-        paths::visit(self, &mut |path, _, origin| inherited_paths.extend(origin.is_of_json_schema().then_some(path)));
-        Mapping { inherited, inherited_renames, inherited_properties, inherited_paths, ..Mapping::default() }
+        let (inherited_paths, mut inherited_typed) = (paths::to_inherit(self), BTreeSet::new());
+        collect_typed(&self.fields, "", &self.origins, &mut inherited_typed);
+        Mapping {
+            inherited,
+            inherited_renames,
+            inherited_properties,
+            inherited_paths,
+            inherited_typed,
+            inherited_splits,
+            ..Mapping::default()
+        }
     }
 
     /// Returns the name that the replaced table gives a column, or one that leaves its names to their properties.
     /// `parent` is as for [`key`].
     pub(crate) fn inherited_name(&self, parent: &str, column: &Column, origin: &Origin) -> Option<String> {
         let own = [key(parent, column, origin), untyped_key(parent, &origin.name)];
+        // A query would get the same strings or dates in quotes, and no error.
+        if origin.is_json && self.inherited_typed.contains(&name_hash(&own[1])) && !self.inherited.contains_key(&own[0])
+        {
+            return Some(json_name(column, origin));
+        }
         let is_taken = |(key, name): (&String, &String)| {
             let is_sibling = key.strip_prefix(parent).is_some_and(|rest| rest.rfind('/') == Some(0));
             is_sibling && name.to_lowercase() == origin.name.to_lowercase()
@@ -54,6 +70,11 @@ pub(crate) fn key(parent: &str, column: &Column, origin: &Origin) -> String {
 
 fn key_of(parent: &str, name: &str, column: &Column, origin: &Origin) -> String {
     format!("{parent}/{name} {}{}", family(&column.kind), if origin.is_json { " json" } else { "" })
+}
+
+/// Returns the name of a column of JSON text whose field has had another type.
+fn json_name(column: &Column, origin: &Origin) -> String {
+    format!("{}_{}", origin.name, suffix(&column.kind, true))
 }
 
 /// Returns the further key of a JSON property with one column. A rebuild may give that another type.
@@ -82,11 +103,21 @@ fn collect_disputed(
     for (column, origin) in own() {
         collect_disputed(members(&column.kind), &paths(parents, column, origin), origins, names);
         if disputed.contains(&origin.name.to_lowercase()) {
-            let untyped = parents.iter().filter(|_| origin.is_of_json_schema());
+            let untyped =
+                parents.iter().filter(|_| origin.is_of_json_schema() && column.name != json_name(column, origin));
             let untyped = untyped.map(|parent| untyped_key(parent, &origin.name));
             for key in parents.iter().map(|parent| key(parent, column, origin)).chain(untyped) {
                 names.entry(key).and_modify(|name| *name = None).or_insert_with(|| Some(column.name.clone()));
             }
+        }
+    }
+}
+
+fn collect_typed(columns: &[Column], parent: &str, origins: &Origins, keys: &mut BTreeSet<u32>) {
+    for (column, origin) in columns.iter().filter_map(|column| Some((column, origins.get(&column.id)?))) {
+        collect_typed(members(&column.kind), &key(parent, column, origin), origins, keys);
+        if origin.is_of_json_schema() && !origin.is_json && !origin.is_branch {
+            keys.insert(name_hash(&untyped_key(parent, &origin.name)));
         }
     }
 }

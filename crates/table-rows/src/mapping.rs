@@ -62,6 +62,10 @@ pub struct Mapping {
     pub(crate) inherited_properties: BTreeSet<u32>,
     /// The [paths](crate::paths) of the JSON properties that had a column in a replaced table.
     pub(crate) inherited_paths: BTreeSet<u32>,
+    /// The hashed [keys](crate::inherited::key) without a type of the JSON properties whose columns in the replaced table had no JSON text.
+    pub(crate) inherited_typed: BTreeSet<u32>,
+    /// The hashed names of the JSON properties whose column was a second one in the replaced table.
+    pub(crate) inherited_splits: BTreeSet<u32>,
     /// The paths of the properties that a row has only in `_raw`, although they have or have had a column.
     pub(crate) raw_paths: BTreeSet<u32>,
 }
@@ -96,6 +100,9 @@ pub(crate) struct Origin {
     /// The field is a branch of a union. The columns of earlier versions do not say that.
     #[serde(rename = "branch", skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_branch: bool,
+    /// For a column with the name [`TEXT_COLUMN`]: whether a schema has that field. The columns of earlier versions do not say that.
+    #[serde(rename = "declared", skip_serializing_if = "Option::is_none")]
+    pub(crate) is_declared_text: Option<bool>,
     /// The strings of the column are JSON.
     #[serde(rename = "json", skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_json: bool,
@@ -144,6 +151,10 @@ struct Property<T> {
     inherited_properties: BTreeSet<u32>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     inherited_paths: BTreeSet<u32>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    inherited_typed: BTreeSet<u32>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    inherited_splits: BTreeSet<u32>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     raw_paths: BTreeSet<u32>,
 }
@@ -217,6 +228,8 @@ impl Default for Mapping {
             undeclared,
             inherited_properties,
             inherited_paths: BTreeSet::new(),
+            inherited_typed: BTreeSet::new(),
+            inherited_splits: BTreeSet::new(),
             raw_paths: BTreeSet::new(),
         }
     }
@@ -254,6 +267,8 @@ impl Mapping {
             undeclared: stored.undeclared,
             inherited_properties: stored.inherited_properties,
             inherited_paths: stored.inherited_paths,
+            inherited_typed: stored.inherited_typed,
+            inherited_splits: stored.inherited_splits,
             raw_paths: stored.raw_paths,
         })
     }
@@ -382,6 +397,8 @@ impl Mapping {
             undeclared: self.undeclared.clone(),
             inherited_properties: self.inherited_properties.clone(),
             inherited_paths: self.inherited_paths.clone(),
+            inherited_typed: self.inherited_typed.clone(),
+            inherited_splits: self.inherited_splits.clone(),
             raw_paths: self.raw_paths.clone(),
         })
         .expect("the keys are numbers and strings")

@@ -1,52 +1,84 @@
 //! Names each field by a hash of its path, which outlasts a rebuild. So the writer finds a JSON property that a row has only in
 //! `_raw`, although it has or has had a column.
 
+use std::collections::BTreeSet;
+
 use chronik_iceberg::{Field as Column, Type};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::layout::ROOT_ID;
 use crate::mapping::{Mapping, Origin, name_hash};
 
+/// Stands for each property of an object that a map or JSON text has held whole.
+const ANY_NAME: u32 = u32::MAX;
+
 /// The paths of one state of a mapping.
 pub(crate) struct Paths {
     /// By the ID of the struct.
-    structs: FxHashMap<i32, u32>,
+    structs: FxHashMap<i32, Parent>,
     /// Those with a column in this table or a replaced one.
     with_column: FxHashSet<u32>,
+}
+
+/// A struct.
+#[derive(Clone, Copy, Default)]
+struct Parent {
+    path: u32,
+    /// A column of the replaced table has held all its properties.
+    was_whole: bool,
 }
 
 impl Paths {
     pub(crate) fn of(mapping: &Mapping) -> Self {
         let mut paths = Self {
-            structs: FxHashMap::from_iter([(ROOT_ID, 0)]),
+            structs: FxHashMap::from_iter([(ROOT_ID, Parent::default())]),
             with_column: FxHashSet::from_iter(mapping.inherited_paths.iter().copied()),
         };
-        visit(mapping, &mut |path, struct_id, _| {
-            paths.with_column.insert(path);
-            paths.structs.extend(struct_id.map(|id| (id, path)));
+        visit(mapping, &mut |own, column, _| {
+            paths.with_column.insert(own.path);
+            paths.structs.extend(struct_within(column).map(|(id, _)| (id, own)));
         });
         paths
     }
 
-    /// Returns the path of a property, by the ID of its struct and its hashed name.
-    pub(crate) fn of_property(&self, (parent_id, name): (i32, u32)) -> Option<u32> {
-        self.structs.get(&parent_id).map(|parent| join(*parent, name))
-    }
-
-    pub(crate) fn has_column(&self, path: u32) -> bool {
-        self.with_column.contains(&path)
+    /// Returns the path of a property, by the ID of its struct and its hashed name, and whether it has or has had a column.
+    pub(crate) fn of_property(&self, (parent_id, name): (i32, u32)) -> Option<(u32, bool)> {
+        let Parent { path, was_whole } = *self.structs.get(&parent_id)?;
+        Some((join(path, name), was_whole || self.with_column.contains(&join(path, name))))
     }
 }
 
-/// Shows the path of each field, the ID of the struct within its type, and its origin.
-pub(crate) fn visit(mapping: &Mapping, show: &mut dyn FnMut(u32, Option<i32>, &Origin)) {
-    let mut structs = vec![(0, mapping.fields.as_slice())];
+/// Returns the [`Mapping::inherited_paths`] for a table that replaces this one.
+pub(crate) fn to_inherit(mapping: &Mapping) -> BTreeSet<u32> {
+    let mut paths = mapping.raw_paths.clone();
+    visit(mapping, &mut |own, column, origin| {
+        let is_other_branch = origin.is_branch && matches!(column.kind, Type::List(_));
+        if origin.is_of_json_schema() && !is_other_branch {
+            paths.insert(own.path);
+            paths.extend((origin.is_json || has_map(&column.kind)).then(|| join(own.path, ANY_NAME)));
+        }
+    });
+    paths
+}
+
+/// Shows each field as the parent of those within it. The branches of a union have its path, because JSON does not name them.
+fn visit(mapping: &Mapping, show: &mut dyn FnMut(Parent, &Column, &Origin)) {
+    let mut structs = vec![(Parent::default(), mapping.fields.as_slice())];
     while let Some((parent, columns)) = structs.pop() {
         for (column, origin) in columns.iter().filter_map(|column| Some((column, mapping.origins.get(&column.id)?))) {
-            let (path, inner) = (join(parent, name_hash(&origin.name)), struct_within(column));
-            show(path, inner.map(|(id, _)| id), origin);
-            structs.extend(inner.map(|(_, members)| (path, members)));
+            let path = if origin.is_branch { parent.path } else { join(parent.path, name_hash(&origin.name)) };
+            let was_whole = !has_map(&column.kind) && mapping.inherited_paths.contains(&join(path, ANY_NAME));
+            let own = Parent { path, was_whole: parent.was_whole || was_whole };
+            show(own, column, origin);
+            structs.extend(struct_within(column).map(|(_, members)| (own, members)));
         }
+    }
+}
+
+fn has_map(kind: &Type) -> bool {
+    match kind {
+        Type::List(inner) => has_map(&inner.kind),
+        other => matches!(other, Type::Map(..)),
     }
 }
 

@@ -273,8 +273,22 @@ impl Plans {
             other => (false, other, None),
         };
         let has_twin = schema.has_twin(message);
-        let encoding = Encoding::Registered { schema, has_twin, retired, has_retired, types_envelope };
-        let planned = self.plan(tree, encoding, lookup)?;
+        let encoding = |retired, has_retired| Encoding::Registered {
+            schema: Arc::clone(&schema),
+            has_twin,
+            retired,
+            has_retired,
+            types_envelope,
+        };
+        let planned = match self.plan(tree, encoding(retired, has_retired), lookup)? {
+            // The dropped properties may be too many for the table.
+            Err(_) if has_retired => {
+                let latest = schema.tree(message)?;
+                let (_, dropped) = with_retired(latest.clone(), id, &Mapping::default(), lookup.schemas)?;
+                self.plan(Ok(latest), encoding(dropped, false), lookup)?
+            }
+            planned => planned,
+        };
         self.by_schema.insert(key, planned.clone());
         Ok(planned?)
     }
@@ -399,7 +413,8 @@ impl Plans {
             let paths = self.paths.get_or_insert_with(|| Paths::of(&self.mapping));
             let is_retired =
                 matches!(&plan.encoding, Encoding::Registered { retired: Some(it), .. } if it.names.contains(name));
-            let path = paths.of_property(*property).filter(|path| is_retired || paths.has_column(*path));
+            let path =
+                paths.of_property(*property).and_then(|(path, has_column)| (is_retired || has_column).then_some(path));
             self.mapping.raw_paths.extend(path.filter(|_| self.mapping.raw_paths.len() < COLUMNS_MAX));
         }
     }

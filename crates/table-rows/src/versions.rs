@@ -51,7 +51,10 @@ pub(crate) fn evolve_version(
         evolve(&replayed, &Source { last_used_column_id: Some(mapping.last_column_id), ..*source }).ok()
     });
     let has_history = |origin: &Origin| {
-        origin.is_renumbered || !origin.former.is_empty() || origin.spans.values().any(|span| span.before.is_some())
+        origin.is_renumbered
+            || origin.reused_from.is_some()
+            || !origin.former.is_empty()
+            || origin.spans.values().any(|span| span.before.is_some())
     };
     let renames = |(evolved, _): &(Mapping, Step)| evolved.origins.values().any(has_history);
     // The earlier versions may also show that an alias renames nothing.

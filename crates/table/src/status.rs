@@ -202,8 +202,8 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
                deleted in an added partition, a Protobuf value in another column, or a rounded JSON number. `table rebuild` \
                replaces them by the records that the topic still has";
     let mixed = "older rows may have the values of a renamed field under its old name, which a new field may have now: a Protobuf \
-                 name has had two numbers, or the rebuild has not found a rename that the replaced table had, as in a deleted \
-                 version. Tell such rows apart by `_schema_id`";
+                 name has had two numbers, one Avro version has renamed a field and used its name again, or the rebuild has not \
+                 found a rename that the replaced table had, as in a deleted version. Tell such rows apart by `_schema_id`";
     let split = "the values of a field may lie in two columns, so a query of one misses rows: the field has got another type, as \
                  in `price_double` beside `price`, or another name that the table cannot follow. Read both with `coalesce`. Or some \
                  rows had no schema with the field, and have it in `_raw` or `_text`, also after a rebuild without the version that had it: \

@@ -576,8 +576,27 @@ fn a_protobuf_name_that_may_have_passed_to_another_field_is_noted() {
         assert_eq!(found, [true, true, false], "{versions:?}");
     }
     assert!(!may_mix("Value", [first, reused], &[1, 2]), "Connect numbers this message by position");
+    assert!(
+        may_mix("Order", [first, "int64 price = 1; int64 id = 2;"], &[1, 2]),
+        "two fields have exchanged their names"
+    );
     let shifted = "int64 shop = 1; int64 id = 2; int64 price = 3;";
     assert!(!may_mix("Order", [first, shifted], &[1, 2]), "all numbers have shifted");
+}
+
+#[test]
+fn an_avro_name_that_one_version_renames_and_uses_again_is_noted() {
+    let sent = [json!({"price": 100}), json!({"net": 200, "price": 238})];
+    for (order, may_mix) in [(&[1, 2][..], true), (&[2, 1], true), (&[2], false)] {
+        let mut table =
+            Table::of(Format::Avro, &["price: 'int'", "net: 'int','aliases':['price']; price: 'int'"].map(avro));
+        table.registry.is_one_subject = true;
+        for id in order {
+            table.send(*id, sent[*id as usize - 1].clone());
+            table.commit();
+        }
+        assert_eq!(table.writer.mapping().mixed_columns() > 0, may_mix, "{order:?}");
+    }
 }
 
 #[test]
@@ -762,7 +781,7 @@ fn a_json_property_that_a_version_has_dropped_keeps_filling_its_column() {
     assert_eq!((new.columns().as_str(), new.writer.mapping().split_columns()), ("items [(n long)]", 1));
 }
 
-fn json_object(properties: &[(&str, &str)]) -> String {
+pub(super) fn json_object(properties: &[(&str, &str)]) -> String {
     let kind = |kind: &str| if kind.starts_with('{') { kind.to_owned() } else { format!("{{'type':'{kind}'}}") };
     let properties = Vec::from_iter(properties.iter().map(|(name, it)| format!("'{name}':{}", kind(it))));
     format!("{{'type':'object','properties':{{{}}}}}", properties.join(","))

@@ -5,6 +5,7 @@ mod debezium;
 mod evolution;
 mod files;
 mod histories;
+mod json_properties;
 mod placeholders;
 mod random;
 mod types;
