@@ -354,6 +354,11 @@ impl PartitionLog {
         }
     }
 
+    /// Tells the size of the next append of a replica that is out of sync, before it asks whether it has to pause.
+    pub fn expect_catch_up(&self, bytes: u64) {
+        self.shared.expect_catch_up(bytes);
+    }
+
     /// Returns whether a replica that is out of sync has to pause. Takes no lock.
     pub fn lacks_catch_up_space(&self, catch_up: chronik_state::stores::CatchUp) -> bool {
         self.shared.lacks_catch_up_space(catch_up)

@@ -31,8 +31,12 @@ fn options(checkpoint_distance_bytes: u64) -> StorageOptions {
 }
 
 fn append(storage: &Storage, log: &PartitionLog) {
+    append_value(storage, log, VALUE_BYTES);
+}
+
+fn append_value(storage: &Storage, log: &PartitionLog, value_bytes: usize) {
     let mut batch = BatchBuilder::new();
-    batch.record(1, None, Some(&[7; VALUE_BYTES]), &[]);
+    batch.record(1, None, Some(&vec![7; value_bytes]), &[]);
     let mut bytes = batch.build().bytes().to_vec();
     bytes[..8].copy_from_slice(&log.log_end_offset().to_be_bytes());
     bytes[12..16].copy_from_slice(&1_i32.to_be_bytes());
@@ -43,7 +47,7 @@ fn append(storage: &Storage, log: &PartitionLog) {
 }
 
 /// Returns the least free space during the copy, and the free space after it.
-fn free_bytes(seed: u64, catch_up: CatchUp) -> (u64, u64) {
+fn free_bytes(seed: u64, catch_up: CatchUp, value_bytes: usize) -> (u64, u64) {
     let (disk, mut random) = (SimDisk::new(Random::new(seed)), Random::new(seed));
     let capacity = 2 * RESERVE_BYTES + random.below(2 * RESERVE_BYTES);
     disk.set_faults(Faults { capacity: Some(capacity), ..Faults::default() });
@@ -53,9 +57,10 @@ fn free_bytes(seed: u64, catch_up: CatchUp) -> (u64, u64) {
     while paused_turns < 20 {
         paused_turns += 1;
         for _ in 0..=random.below(appends_per_turn) {
+            log.expect_catch_up(value_bytes as u64);
             if !log.lacks_catch_up_space(catch_up) {
                 storage.allocate_wal_file().unwrap();
-                append(&storage, &log);
+                append_value(&storage, &log, value_bytes);
                 paused_turns = 0;
             }
         }
@@ -73,7 +78,7 @@ fn free_bytes(seed: u64, catch_up: CatchUp) -> (u64, u64) {
 #[test]
 fn a_needed_replica_passes_half_of_the_reserve_by_one_batch_and_its_file_at_most() {
     for seed in 0..300 {
-        let (least, left) = free_bytes(seed, CatchUp::Needed);
+        let (least, left) = free_bytes(seed, CatchUp::Needed, VALUE_BYTES);
         assert!(least + FILE_BYTES + 2 * VALUE_BYTES as u64 >= RESERVE_BYTES / 2, "seed {seed}: {least} bytes");
         assert!(left <= RESERVE_BYTES / 2 + FILE_BYTES, "seed {seed}: it pauses with {left} bytes");
     }
@@ -82,9 +87,17 @@ fn a_needed_replica_passes_half_of_the_reserve_by_one_batch_and_its_file_at_most
 #[test]
 fn a_spare_replica_leaves_the_reserve() {
     for (seed, catch_up) in (0..300).zip([CatchUp::Spare, CatchUp::Ending].into_iter().cycle()) {
-        let (least, left) = free_bytes(seed, catch_up);
+        let (least, left) = free_bytes(seed, catch_up, VALUE_BYTES);
         assert!(least >= RESERVE_BYTES, "seed {seed}, {catch_up:?}: {least} bytes");
         assert!(left <= RESERVE_BYTES + 3 * FILE_BYTES, "seed {seed}, {catch_up:?}: it pauses with {left} bytes");
+    }
+}
+
+#[test]
+fn batches_that_are_larger_than_a_log_file_leave_the_reserve() {
+    for (seed, catch_up) in (0..100).zip([CatchUp::Spare, CatchUp::Ending].into_iter().cycle()) {
+        let (least, _) = free_bytes(seed, catch_up, 2 * FILE_BYTES as usize);
+        assert!(least >= RESERVE_BYTES, "seed {seed}, {catch_up:?}: {least} bytes");
     }
 }
 

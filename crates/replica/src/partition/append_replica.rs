@@ -72,6 +72,9 @@ impl Partition {
         let batches = &batches[..effects.append];
         // The high watermark never passes a replica that producers wait for.
         let catches_up = frame.high_watermark > self.log.log_end_offset();
+        if catches_up && self.catch_up().is_some() {
+            self.log.expect_catch_up(batches.iter().map(|batch| batch.bytes().len() as u64).sum());
+        }
         followed.is_paused = catches_up
             && batches.last().is_some_and(|last| self.pauses_at(last.last_offset() + 1 >= frame.high_watermark));
         if !followed.is_paused {

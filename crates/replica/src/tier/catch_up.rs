@@ -54,6 +54,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
             }
             // Not by the image, which is published after the roles.
             () = worker.tier.cache.catch_up_wanted.notified() => {
+                worker.notes_wanted.notify_one();
                 partitions.ids().into_iter().filter(|log| awaiting(*log).is_some()).for_each(|log| queue.add(log));
             }
             Some((log, is_outage)) = queue.next(|log| Box::pin(copy_and_end(&worker, log))) => {
@@ -145,12 +146,14 @@ async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderE
         // Also the segments that were uploaded meanwhile.
         let offset = partition.log.log_end_offset();
         let Some(tiered) = partition.tiered().filter(|tiered| offset < tiered.log.end_offset()) else { break };
-        if partition.is_paused() {
+        let pieces =
+            if partition.is_paused() { None } else { Some(next_batches(worker, &tiered, offset).await?.pieces) };
+        let bytes = pieces.iter().flatten().map(|piece| piece.length()).sum();
+        partition.log.expect_catch_up(bytes as u64);
+        let Some(pieces) = pieces.filter(|_| !partition.is_paused()) else {
             copied = Copied::UntilPause;
             break;
-        }
-        let pieces = next_batches(worker, &tiered, offset).await?.pieces;
-        let bytes = pieces.iter().map(|piece| piece.length()).sum();
+        };
         timeout(ROOM_TIMEOUT, worker.manager.stores.at(partition.store).wait_for_room(partition.id, bytes))
             .await
             .map_err(|_| Unavailable)?;

@@ -36,12 +36,14 @@ impl CatchUp {
         if self == CatchUp::Spare { CatchUp::Ending } else { self }
     }
 
-    /// Returns the free space at which the replica pauses.
-    pub fn floor_bytes(self, disk_reserve_bytes: u64, wal_file_bytes: u64) -> u64 {
+    /// Returns the free space at which the replica pauses. An append of `oversized_bytes`, which no file of the write-ahead log
+    /// holds, takes them there and in its segment.
+    pub fn floor_bytes(self, disk_reserve_bytes: u64, wal_file_bytes: u64, oversized_bytes: u64) -> u64 {
+        let kept_bytes = disk_reserve_bytes.saturating_add(2 * oversized_bytes);
         match self {
-            CatchUp::Spare => reserve_for_catch_up_bytes(disk_reserve_bytes, wal_file_bytes),
+            CatchUp::Spare => reserve_for_catch_up_bytes(kept_bytes, wal_file_bytes),
             // The last frame, and one file for it. Many small partitions consist of last frames.
-            CatchUp::Ending => disk_reserve_bytes.saturating_add(wal_file_bytes / 4 * 5),
+            CatchUp::Ending => kept_bytes.saturating_add(wal_file_bytes / 4 * 5),
             CatchUp::Needed => disk_reserve_bytes / 2,
         }
     }

@@ -17,6 +17,8 @@ pub(crate) struct CatchUpSpace {
     checked_bytes: AtomicU64,
     /// The value of [`Shared::taken_bytes`] at which the disk has no space left.
     taken_bytes_max: AtomicU64,
+    /// The largest append that such a replica was offered since the start, if a file of the write-ahead log is smaller.
+    oversized_bytes: AtomicU64,
     pub(crate) is_check_wanted: AtomicBool,
 }
 
@@ -27,6 +29,7 @@ impl Default for CatchUpSpace {
             appended_bytes: 0.into(),
             checked_bytes: 0.into(),
             taken_bytes_max: u64::MAX.into(),
+            oversized_bytes: 0.into(),
             is_check_wanted: false.into(),
         }
     }
@@ -55,10 +58,20 @@ impl Shared {
         self.catch_up_space.taken_bytes_max.load(Ordering::Relaxed).saturating_sub(self.taken_bytes())
     }
 
+    pub(crate) fn expect_catch_up(&self, bytes: u64) {
+        if bytes > self.options.wal_file_bytes {
+            self.catch_up_space.oversized_bytes.fetch_max(bytes, Ordering::Relaxed);
+        }
+    }
+
+    fn floor_bytes(&self, catch_up: CatchUp) -> u64 {
+        let oversized_bytes = self.catch_up_space.oversized_bytes.load(Ordering::Relaxed);
+        catch_up.floor_bytes(self.options.disk_reserve_bytes, self.options.wal_file_bytes, oversized_bytes)
+    }
+
     pub(crate) fn lacks_catch_up_space(&self, catch_up: CatchUp) -> bool {
-        let floor_bytes = catch_up.floor_bytes(self.options.disk_reserve_bytes, self.options.wal_file_bytes);
         let is_refused = if catch_up == CatchUp::Needed { self.is_scarce() } else { self.is_full() };
-        is_refused || self.left_bytes() <= floor_bytes
+        is_refused || self.left_bytes() <= self.floor_bytes(catch_up)
     }
 
     /// Returns whether the write-ahead log may take a file before an append needs it. That leaves the reserve whole.
@@ -74,9 +87,8 @@ impl Shared {
 
     /// Returns whether the disk of the segments or that of the write-ahead log has no more than the margin of a catch-up.
     pub(crate) fn is_nearly_full(&self) -> bool {
-        let (reserve_bytes, file_bytes) = (self.options.disk_reserve_bytes, self.options.wal_file_bytes);
-        let free_bytes = self.free_bytes.load(Ordering::Relaxed).saturating_add(reserve_bytes);
-        free_bytes.min(self.left_bytes()) <= CatchUp::Spare.floor_bytes(reserve_bytes, file_bytes)
+        let free_bytes = self.free_bytes.load(Ordering::Relaxed).saturating_add(self.options.disk_reserve_bytes);
+        free_bytes.min(self.left_bytes()) <= self.floor_bytes(CatchUp::Spare)
     }
 
     pub(crate) fn wants_space_check(&self) -> bool {
