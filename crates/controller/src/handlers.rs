@@ -82,6 +82,12 @@ pub trait LocalReplicas {
     /// Returns the replicas that know of a loss in the object store, each with the offset from which it keeps lost records.
     fn last_copies(&self) -> Vec<(LogId, Offset)>;
 
+    /// Returns whether the removal of this node has to wait, because the object store has yet to show records of its logs.
+    fn awaits_checks(&self, image: &Image) -> bool;
+
+    /// Returns those of these logs that are no replica any more.
+    fn old_copies(&self) -> Vec<LogId>;
+
     /// Returns the leaders whose records do not arrive here, and the number of those whose records do.
     fn hearing(&self) -> Hearing;
 

@@ -23,7 +23,6 @@ use tracing::{error, info, warn};
 use self::behind::{Behind, Wait, Waited};
 use crate::partition::append::log_config;
 use crate::partition::deferred::{Pace, RoleWait};
-use crate::partition::old_copies::KeptUntil;
 use crate::partition::registry::PartitionRegistry;
 use crate::partition::{Assignment, Partition};
 use crate::replication::Replication;
@@ -404,18 +403,16 @@ impl ReplicaManager {
             let Some(log) = store.storage.log(id) else { continue };
             let lsn = log.last_lsn();
             let is_tiered = image.is_some_and(|image| self.needs_check(image, store, id));
-            // A move away and back is the way to replace a damaged log.
-            let is_kept = is_tiered && !log.has_damage();
             // The partition may return to that log, and a replica that opens takes all its records for durable.
-            if is_kept && (log.is_durable_at(lsn) || waited.synced == Some(store.index)) {
-                self.partitions.old_copies.add((store.index, id), KeptUntil::FoundOrOutage);
-            } else if self.behind.is_allowed() && !waited.for_sync && (is_kept || log.needs_segments_before(lsn)) {
+            if is_tiered && (log.is_durable_at(lsn) || waited.synced == Some(store.index)) {
+                self.partitions.old_copies.add((store.index, id));
+            } else if self.behind.is_allowed() && !waited.for_sync && (is_tiered || log.needs_segments_before(lsn)) {
                 self.behind.mark(id, store.index, Wait::Sync(lsn));
                 self.behind.note_removal(id);
             } else if let Err(error) = store.storage.delete(id) {
                 error!(partition = %id, "the files of a removed replica could not be deleted: {error}");
             } else if is_tiered {
-                warn!(partition = %id, "the node deletes a removed replica without looking for its records in the store: its log is damaged or not synced");
+                warn!(partition = %id, "the node deletes a removed replica without looking for its records in the store: the disk does not sync its log");
             }
         }
     }

@@ -174,6 +174,12 @@ impl Stores {
         logs.first().map(|log| (logs.len(), log.directory().display().to_string()))
     }
 
+    /// Returns whether a store has a further log that is no replica there, of which the node has yet to decide. It calls no disk.
+    pub fn has_unchecked_copy(&self, store: &Store) -> bool {
+        let is_old = |id: &_| *id != chronik_state::ids::LogId::METADATA && !self.directories.keeps(store.index, *id);
+        store.storage.log_ids().into_iter().filter(is_old).any(|id| !store.needed_copies.lock().contains(&id))
+    }
+
     /// Returns the space of each file system that has an online store that takes replicas.
     pub fn spaces(&self) -> impl Iterator<Item = DiskSpace> {
         self.spaces_of(|_| true).map(|(_, space)| space)

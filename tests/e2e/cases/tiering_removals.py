@@ -12,6 +12,7 @@ from harness.tiering import EARLIEST_LOCAL, SEGMENT, TieredTopic, object_with, p
 # No node lists the store after its start, so none notices a loss.
 cluster_case = case({"log.retention.check.interval.ms": "600000"}, nodes=3, only_chronik=True, timeout_s=400)
 LOST = 150
+STILL_RUNNING = 9
 
 
 def only_on_node_3(cx, store):
@@ -55,12 +56,74 @@ def a_removed_replica_uploads_what_nobody_has_missed_yet(cx):
 
 @breadth
 @cluster_case
-def a_move_frees_the_disk_while_the_store_is_away(cx):
+def a_move_frees_the_untiered_records_while_the_store_is_away(cx):
+    topic, path = only_on_node_3(cx, store := S3(cx))
+    store.delete(object_with(store, LOST))
+    store.fail("away")
+    untiered = topic.end
+    topic.write(4 * SEGMENT)
+
+    def untiered_files():
+        return [file for file in path.parent.glob("*.log") if int(file.stem) > untiered]
+
+    eventually(untiered_files, "the outage fills the disk")
+    move(cx, topic, [1, 2])
+    eventually(lambda: not untiered_files(), "the node cuts its old log", timeout_s=200)
+    assert path.exists()
+    store.heal()
+    eventually(lambda: not path.exists(), "the node deletes its old log", timeout_s=260)
+    topic.check()
+
+
+@breadth
+@cluster_case
+def a_replica_that_returns_to_its_cut_log_gets_all_records(cx):
     topic, path = only_on_node_3(cx, store := S3(cx))
     store.fail("away")
+    untiered = topic.end
+    topic.write(4 * SEGMENT)
     move(cx, topic, [1, 2])
-    eventually(lambda: not path.exists(), "the node deletes its old log", timeout_s=200)
-    wait_for_log(cx.cluster[3], "without having found its records in the store")
+    eventually(lambda: all(int(file.stem) <= untiered for file in path.parent.glob("*.log")), "the node cuts its old log", timeout_s=200)
+    move(cx, topic, [3])
+    store.heal()
+    topic.until_readable(LOST)
+    topic.check()
+
+
+@cluster_case
+def the_removal_of_a_node_waits_for_the_upload_of_its_last_copy(cx):
+    topic, path = only_on_node_3(cx, store := S3(cx))
+    lose_and_refuse(store)
+    node = cx.cluster[3]
+
+    def remove():
+        return cx.cluster.command("remove-node", 3, "--yes", "--fewer-copies", "--timeout", "5s", code=STILL_RUNNING)
+
+    eventually(lambda: "node 3 stays until the object store" in remove().stderr, "the command names the obstacle", timeout_s=90)
+    assert node.running() and path.exists()
+    store.heal()
+    eventually(lambda: not node.running(), "the node is removed", timeout_s=260)
+    topic.check()
+
+
+@breadth
+@cluster_case
+def a_dead_node_with_the_last_copy_of_a_moved_replica_is_not_given_up_unasked(cx):
+    topic, _ = only_on_node_3(cx, store := S3(cx))
+    cluster = cx.cluster
+    # A new metadata leader would lack the report of the dead node.
+    if cluster.metadata_leader() is cluster[3]:
+        cluster[3].stop()
+        cluster[3].start()
+    lose_and_refuse(store)
+    move(cx, topic, [1, 2])
+    eventually(
+        lambda: "has lost" in problem(cluster[1], "TIER_FAILING") and topic.name in problem(cluster[1], "TIER_FAILING"),
+        "the replicas know of the loss",
+        timeout_s=90,
+    )
+    cluster[3].kill()
+    assert topic.name in cluster.when_dead("replace-node", 3, "--yes", "--no-wait", code=commands.REFUSED).stderr
 
 
 @breadth

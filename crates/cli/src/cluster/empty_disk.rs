@@ -8,7 +8,7 @@ use chronik_client::messages::alter_replica_log_dirs_request::{AlterReplicaLogDi
 use chronik_client::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use chronik_client::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use chronik_client::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest, ListOffsetsRequest};
-use chronik_client::old_copies::old_copies;
+use chronik_client::old_copies::{has_unchecked_copy, old_copies};
 use chronik_client::{Cluster, ErrorCode, To, Versions, message};
 use chronik_config::{Code, Problem};
 use chronik_operations::settings::{self, Change, Resource};
@@ -115,6 +115,7 @@ async fn empty(arguments: &EmptyDiskArguments, cluster: &Cluster) -> Result<Exit
                 + timeout.map_or(SOUND_WITHIN, |all| all.saturating_sub(began.elapsed()).min(SOUND_WITHIN));
             let exit = until_done(None, async || emptying.is_sound(Instant::now() < deadline).await).await?;
             if exit == Exit::Done {
+                until_done(None, async || Ok(Instant::now() >= deadline || emptying.is_checked().await?)).await?;
                 emptying.check_rest().await?;
             }
             return Ok(exit);
@@ -245,6 +246,12 @@ impl Emptying<'_> {
         Ok(own.map(|(_, store)| escaped(store)).collect())
     }
 
+    /// Returns false while the node has an old copy there that it may still delete.
+    async fn is_checked(&self) -> Result<bool, Failure> {
+        let directories = describe(self.cluster, self.arguments.node).await?;
+        Ok(!has_unchecked_copy(&find(&directories, &self.arguments.directory, &self.name)?.unknown_tagged_fields))
+    }
+
     /// Fails if the disk still has stores or old copies of replicas, which no move takes along.
     async fn check_rest(&self) -> Result<(), Failure> {
         let mut rest = self.on_disk(STORES).await?;
@@ -266,7 +273,16 @@ impl Emptying<'_> {
                 "old copies of replicas, which may have records that the present copies lack: {count}, such as {}",
                 escaped(&example)
             ));
-            fix.push_str(". docs/operate/disks.md says how to get the records of old copies back, or to give them up");
+            fix.push_str(
+                ". If chronik-server cluster status reports TIER_FAILING, first mend the object store, and repeat the command. \
+                 docs/operate/disks.md says how to get the records of old copies back, or to give them up",
+            );
+        }
+        if has_unchecked_copy(&source.unknown_tagged_fields) {
+            fix = if rest.is_empty() { "repeat the command later".to_owned() } else { fix };
+            rest.push(
+                "old copies of replicas that wait for a rebuild, or for their check in the object store".to_owned(),
+            );
         }
         if rest.is_empty() {
             return Ok(());

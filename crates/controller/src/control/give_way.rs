@@ -45,6 +45,8 @@ pub(super) fn note_reports(control: &Control, heartbeat: &HeartbeatRequest) {
     sessions.survey.conditions.note_reserve(heartbeat.node_id, heartbeat.has_follower_space);
     sessions.survey.conditions.note_damaged(id, damaged.into_iter());
     sessions.survey.conditions.note_last_copies(id, heartbeat.last_copies.iter().filter_map(StoredReplica::last_copy));
+    sessions.survey.conditions.note_awaited_checks(id, heartbeat.awaits_checks);
+    sessions.survey.conditions.note_old_copies(id, heartbeat.old_copies.iter().filter_map(StoredReplica::log));
     sessions.connectivity.note(heartbeat.node_id, heartbeat.connected.clone().map(|peers| peers.node_ids));
     sessions.connectivity.note_space(heartbeat.node_id, heartbeat.has_metadata_space);
 }

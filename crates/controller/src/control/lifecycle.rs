@@ -243,6 +243,8 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         full_replicas: full_replicas(stores),
         verified: Some(VerifiedReplicas::of(&verified)),
         last_copies: control.replicas.last_copies().into_iter().map(StoredReplica::of_last_copy).collect(),
+        awaits_checks: control.replicas.awaits_checks(&control.metadata.image()),
+        old_copies: control.replicas.old_copies().into_iter().map(StoredReplica::of_log).collect(),
         room: Some(stores.room() as u32),
         has_metadata_space: Some(!stores.first().storage.is_scarce()),
         has_follower_space: stores.online().all(|store| !store.storage.is_scarce()),

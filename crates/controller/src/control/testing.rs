@@ -131,6 +131,14 @@ impl LocalReplicas for Absent {
         Vec::new()
     }
 
+    fn awaits_checks(&self, _: &Image) -> bool {
+        false
+    }
+
+    fn old_copies(&self) -> Vec<LogId> {
+        Vec::new()
+    }
+
     fn changes(&self) -> Vec<ReplicaChange> {
         Vec::new()
     }

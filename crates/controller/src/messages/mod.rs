@@ -366,6 +366,12 @@ pub(crate) struct HeartbeatRequest {
     /// The replicas that know of a loss in the object store.
     #[prost(message, repeated, tag = "66")]
     pub(crate) last_copies: Vec<StoredReplica>,
+    /// Its removal has to wait, because the object store has yet to show records of its logs.
+    #[prost(bool, tag = "67")]
+    pub(crate) awaits_checks: bool,
+    /// Those of these logs that are no replica any more.
+    #[prost(message, repeated, tag = "68")]
+    pub(crate) old_copies: Vec<StoredReplica>,
     /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.
     #[prost(string, optional, tag = "42")]
     pub cluster_id: Option<String>,

@@ -70,6 +70,14 @@ impl LocalReplicas for Replicas {
         self.tier.last_copies()
     }
 
+    fn awaits_checks(&self, image: &Image) -> bool {
+        self.manager.awaits_checks(image)
+    }
+
+    fn old_copies(&self) -> Vec<LogId> {
+        self.manager.old_copies()
+    }
+
     fn hearing(&self) -> Hearing {
         self.replication.hearing()
     }

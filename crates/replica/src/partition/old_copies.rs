@@ -11,30 +11,30 @@ use tokio::sync::Notify;
 /// The log of a partition in one data directory.
 pub(crate) type OldCopy = (StoreIndex, LogId);
 
-/// The event after which the node deletes an old copy.
+/// The result of the last check of an old copy.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeptUntil {
-    /// The store has shown all its records.
+pub(crate) enum Checked {
+    /// The store has not shown all its records, or has not been asked yet.
+    Kept,
+    /// The same because the whole store fails. The node has yet to cut off the records that are not tiered.
+    InOutage,
+    /// The store has all its records, so the node deletes it.
     Found,
-    /// The same, or the store has failed. A move has just removed the replica, perhaps because an outage fills the disk.
-    FoundOrOutage,
-    /// It is due.
-    Now,
 }
 
 /// See the module.
 #[derive(Default)]
 pub(crate) struct OldCopies {
-    copies: Mutex<BTreeMap<OldCopy, KeptUntil>>,
+    copies: Mutex<BTreeMap<OldCopy, Checked>>,
     pub(crate) has_unchecked: Notify,
     pub(crate) has_checked: Notify,
 }
 
 impl OldCopies {
     /// Asks for the check of a copy.
-    pub(crate) fn add(&self, copy: OldCopy, until: KeptUntil) {
+    pub(crate) fn add(&self, copy: OldCopy) {
         if let Entry::Vacant(entry) = self.copies.lock().entry(copy) {
-            entry.insert(until);
+            entry.insert(Checked::Kept);
             self.has_unchecked.notify_one();
         }
     }
@@ -51,18 +51,32 @@ impl OldCopies {
         }
     }
 
-    pub(crate) fn unchecked(&self) -> Vec<(OldCopy, KeptUntil)> {
-        let copies = self.copies.lock();
-        copies.iter().filter(|(_, until)| **until != KeptUntil::Now).map(|(copy, until)| (*copy, *until)).collect()
+    pub(crate) fn unchecked(&self) -> Vec<OldCopy> {
+        self.copies.lock().iter().filter(|(_, checked)| **checked != Checked::Found).map(|(copy, _)| *copy).collect()
     }
 
-    /// Notes the result of a check.
-    pub(crate) fn keep(&self, copy: OldCopy, until: KeptUntil) {
-        self.copies.lock().entry(copy).and_modify(|known| *known = until);
+    pub(crate) fn note(&self, copy: OldCopy, checked: Checked) {
+        self.copies.lock().entry(copy).and_modify(|known| *known = checked);
         self.has_checked.notify_one();
     }
 
-    pub(crate) fn take_due(&self) -> Vec<OldCopy> {
-        self.copies.lock().extract_if(.., |_, until| *until == KeptUntil::Now).map(|(copy, _)| copy).collect()
+    /// Repeats the signal for the results that have waited for a replica which was behind.
+    pub(crate) fn remind(&self) {
+        if !self.copies.lock().is_empty() {
+            self.has_checked.notify_one();
+        }
+    }
+
+    /// Returns the copies to delete or to cut, each once.
+    pub(crate) fn take_due(&self, is_busy: impl Fn(LogId) -> bool) -> Vec<(OldCopy, Checked)> {
+        let mut due = Vec::new();
+        self.copies.lock().retain(|copy, checked| {
+            if *checked == Checked::Kept || is_busy(copy.1) {
+                return true;
+            }
+            due.push((*copy, *checked));
+            std::mem::replace(checked, Checked::Kept) != Checked::Found
+        });
+        due
     }
 }

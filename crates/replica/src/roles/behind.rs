@@ -10,8 +10,9 @@ use std::time::Duration;
 use chronik_controller::metadata::{LoadError, Metadata};
 use chronik_log::Lsn;
 use chronik_runtime::blocking::on_another_thread;
+use chronik_runtime::clock::now_ms;
 use chronik_runtime::stores::{Store, StoreIndex};
-use chronik_state::ids::LogId;
+use chronik_state::ids::{LogId, Offset};
 use chronik_state::metadata::Image;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -36,6 +37,8 @@ const HANG_MARGIN: Duration = Duration::from_secs(5);
 pub(super) struct Behind {
     marks: Mutex<BTreeMap<LogId, Mark>>,
     has_new: Notify,
+    /// Each store runs one cut at a time.
+    cuts: Mutex<BTreeMap<StoreIndex, Arc<tokio::sync::Mutex<()>>>>,
     is_loaded: AtomicBool,
     is_served: AtomicBool,
 }
@@ -59,6 +62,8 @@ pub(super) enum Wait {
     Sync(Lsn),
     /// The removal of the files that an earlier replica has left in the same directory.
     Files,
+    /// The truncation of an old copy at this offset.
+    Cut(Offset),
 }
 
 /// The work that a replica has just waited for. It is not deferred again, so an error cannot cause a loop.
@@ -160,15 +165,22 @@ impl ReplicaManager {
         if let Err(error) = self.resume(&metadata.image(), id, waited, on_role) {
             shutdown.fail(&error);
         }
+        self.partitions.old_copies.remind();
         metadata.wake_subscribers();
     }
 
-    /// Also returns if the store goes offline, which closes the replica.
+    /// Also returns if the store goes offline, which closes the replica. A cut always ends first, because the store may return.
     async fn wait_for(&self, id: LogId, store: &Store, wait: &Wait, threads: &Semaphore) -> Waited {
         let _thread = match wait {
             Wait::Preparation(_) | Wait::Files => threads.acquire().await.ok(),
-            Wait::Step(_) | Wait::Sync(_) => None,
+            Wait::Step(_) | Wait::Sync(_) | Wait::Cut(_) => None,
         };
+        if matches!(wait, Wait::Cut(_)) {
+            let cuts = Arc::clone(self.behind.cuts.lock().entry(store.index).or_default());
+            let _one_cut = cuts.lock().await;
+            wait.until_done(id, store).await;
+            return Waited::default();
+        }
         let limit = Duration::from_millis(self.config.disk_timeout_ms) + HANG_MARGIN;
         let preparation = tokio::select! {
             biased;
@@ -229,6 +241,18 @@ impl Wait {
                 // After an error, the creation of the log tries again and reports it.
                 let _ = on_another_thread(move || storage.finish_deleting(id)).await;
             }
+            &Wait::Cut(offset) => {
+                let log = store.storage.log(id)?;
+                // A cut into compacted records would empty the log.
+                let cut = move || match log.compacted_end_offset() {
+                    Ok(compacted) if compacted <= offset => log.truncate_to(offset, now_ms()),
+                    _ => Ok(()),
+                };
+                // The next check that fails asks again.
+                if let Err(error) = on_another_thread(cut).await {
+                    warn!(partition = %id, "the node cannot free the end of a removed replica's log: {error}");
+                }
+            }
         }
         None
     }
@@ -238,7 +262,7 @@ impl Wait {
             Wait::Step(partition) => partition.await_step(),
             Wait::Preparation(preparation) => return preparation.run(),
             // The deletion or the creation of the log blocks.
-            Wait::Sync(_) | Wait::Files => {}
+            Wait::Sync(_) | Wait::Files | Wait::Cut(_) => {}
         }
         None
     }

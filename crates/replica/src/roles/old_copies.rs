@@ -7,13 +7,14 @@ use chronik_state::metadata::Image;
 use tracing::error;
 
 use super::ReplicaManager;
-use crate::partition::old_copies::KeptUntil;
+use super::behind::Wait;
+use crate::partition::old_copies::Checked;
 
 impl ReplicaManager {
     /// Returns whether a log that the node would delete has to wait for its check, and asks for that.
     pub(super) fn awaits_check(&self, image: &Image, old: &Store, id: LogId) -> bool {
         if self.needs_check(image, old, id) {
-            self.partitions.old_copies.add((old.index, id), KeptUntil::Found);
+            self.partitions.old_copies.add((old.index, id));
         }
         self.partitions.old_copies.contains((old.index, id))
     }
@@ -27,16 +28,38 @@ impl ReplicaManager {
         self.tier_cache.is_some() && tiered.needs_check(offsets, present.map(|log| log.log_start_offset()))
     }
 
+    /// Returns whether the removal of this node has to wait, because the store has yet to show records of its logs.
+    /// That also holds until the node knows of its removal, so that the metadata leader acts on no earlier report.
+    pub fn awaits_checks(&self, image: &Image) -> bool {
+        let is_leaving = image.broker(self.config.node_id).is_some_and(|node| node.is_leaving());
+        let has_tiered =
+            |store: &Store| store.storage.log_ids().into_iter().any(|id| self.needs_check(image, store, id));
+        // The disk of such a copy may have stalled.
+        let has_kept = !self.old_copies().is_empty();
+        self.tier_cache.is_some() && (!is_leaving || has_kept || self.stores.online().any(|store| has_tiered(store)))
+    }
+
+    /// Returns the logs that are no replica any more, and stay until the store has shown their records.
+    pub fn old_copies(&self) -> Vec<LogId> {
+        self.partitions.old_copies.unchecked().into_iter().map(|(_, id)| id).collect()
+    }
+
     /// Never returns.
     pub(super) async fn keep_deleting_old_copies(&self, metadata: &Metadata) {
         loop {
             self.partitions.old_copies.has_checked.notified().await;
             let _no_change = metadata.lock_raft().await;
             let image = metadata.image();
-            for (index, id) in self.partitions.old_copies.take_due() {
+            for ((index, id), checked) in self.partitions.old_copies.take_due(|id| self.is_behind(id)) {
                 let held =
                     image.partition(id.topic, id.partition).filter(|it| it.replicas.contains(&self.config.node_id));
                 let store = self.stores.at(index);
+                if checked == Checked::InOutage {
+                    if held.is_none() {
+                        self.cut_in_outage(&image, store, id);
+                    }
+                    continue;
+                }
                 let is_needed = held.is_some_and(|held| {
                     self.stores.directories.keeps(index, id) || self.keeps_old_copy(store, id, held)
                 });
@@ -51,6 +74,15 @@ impl ReplicaManager {
                     error!(partition = %id, "the old copy of a tiered replica could not be deleted: {error}");
                 }
             }
+        }
+    }
+
+    /// Frees the space that the outage has taken. The mark keeps a returning replica from opening the log meanwhile.
+    fn cut_in_outage(&self, image: &Image, store: &Store, id: LogId) {
+        let (Some(log), Some(tiered)) = (store.storage.log(id), image.tier().log(id)) else { return };
+        let end_offset = tiered.end_in_outage(log.log_start_offset()..log.log_end_offset());
+        if let Some(end_offset) = end_offset.filter(|_| self.behind.is_allowed() && !store.is_offline()) {
+            self.behind.mark(id, store.index, Wait::Cut(end_offset));
         }
     }
 }

@@ -23,7 +23,10 @@ pub(super) async fn run(worker: Rc<Worker>) {
         if let Err(error) = read_notes(&worker).await {
             debug!("the notes of lost records cannot be read: {error}");
         }
-        pause(&worker).await;
+        tokio::select! {
+            () = pause(&worker) => {}
+            () = worker.notes_wanted.notified() => {}
+        }
     }
 }
 

@@ -9,14 +9,13 @@ use chronik_state::tier::recheck_ms;
 use chronik_tier::ErrorKind;
 use chronik_tier::segment::{TierError, names};
 use tokio::time::sleep;
-use tracing::warn;
 
-use super::check::{Unchecked, may_keep_lost_records, of_old_copy};
+use super::check::{Unchecked, of_old_copy};
 use super::losses::set_note;
 use super::status::{ROOT, TierWork};
 use super::thread::Worker;
 use crate::partition::Partition;
-use crate::partition::old_copies::{KeptUntil, OldCopy};
+use crate::partition::old_copies::{Checked, OldCopy};
 use crate::tier_cache::Tiered;
 
 pub(super) async fn run(worker: Rc<Worker>) {
@@ -37,12 +36,12 @@ pub(super) async fn run(worker: Rc<Worker>) {
 async fn check_all(worker: &Worker) -> Option<TierError> {
     let copies = &worker.manager.partitions.old_copies;
     let (mut last_copy, mut unchecked, mut outage) = (None, None, None::<String>);
-    for (copy, until) in copies.unchecked() {
+    for copy in copies.unchecked() {
         let store = worker.manager.stores.at(copy.0);
-        let may_go = until == KeptUntil::FoundOrOutage && !may_keep_lost_records(worker, copy.1);
         let end_offset = || store.storage.log(copy.1).map(|log| log.log_end_offset());
         let checked_end_offset = end_offset();
-        let checked = match outage.clone() {
+        let is_tiered = worker.manager.metadata.image().tier().log(copy.1).is_some();
+        let checked = match outage.clone().filter(|_| is_tiered) {
             // Each further check would wait for its timeout.
             Some(cause) => Err(cause),
             None => match check(worker, copy).await {
@@ -58,31 +57,27 @@ async fn check_all(worker: &Worker) -> Option<TierError> {
             continue;
         }
         let directory = store.storage.log(copy.1).map(|log| log.directory().display().to_string()).unwrap_or_default();
-        let until = match checked {
-            Ok(None) => KeptUntil::Now,
-            Err(cause) if may_go && outage.is_some() => {
-                warn!(partition = %copy.1, "the node deletes a removed replica without having found its records in the store: {cause}");
-                KeptUntil::Now
-            }
+        let checked = match checked {
+            Ok(None) => Checked::Found,
             Ok(Some(cause)) => {
                 last_copy.get_or_insert(TierError::InOldCopy { directory, cause: Box::new(cause) });
-                KeptUntil::Found
+                Checked::Kept
             }
             Err(cause) => {
                 unchecked.get_or_insert(TierError::OldCopyUnchecked { directory, cause });
-                KeptUntil::Found
+                if outage.is_some() { Checked::InOutage } else { Checked::Kept }
             }
         };
         // The command that empties a disk names these.
-        if until == KeptUntil::Found {
+        if checked != Checked::Found {
             store.needed_copies.lock().insert(copy.1);
         }
-        copies.keep(copy, until);
+        copies.note(copy, checked);
     }
     last_copy.or(unchecked)
 }
 
-/// Tells an outage from the failure of one object, of which the copy may have the only readable records.
+/// Tells an outage from the failure of one object.
 async fn is_store_down(worker: &Worker) -> bool {
     let Some(key) = names::owner(worker.manager.metadata.image().tier()) else { return false };
     worker.store.read(&key).await.is_err_and(|error| error.kind != ErrorKind::NotFound)

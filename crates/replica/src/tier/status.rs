@@ -66,6 +66,18 @@ struct Failure {
     is_owner_missing: bool,
 }
 
+impl Failure {
+    /// Only the next reader repeats a read, so its failure may be over.
+    fn describe(&self, work: TierWork) -> String {
+        match steady_ms() - self.at_ms {
+            age_ms if work == TierWork::Read && age_ms >= LOG_INTERVAL_MS => {
+                format!("the last read has failed, {} s ago: {}", age_ms / 1000, self.text)
+            }
+            _ => self.text.clone(),
+        }
+    }
+}
+
 impl TierWork {
     /// All kinds of work.
     pub const ALL: [TierWork; 4] = [TierWork::Check, TierWork::Upload, TierWork::Read, TierWork::Delete];
@@ -213,8 +225,8 @@ impl TierManager {
         let failures = tier.board.failures.lock();
         status.error = TierWork::ALL
             .iter()
-            .find_map(|work| failures.get(&(partition.id, *work)))
-            .map(|failure| self.on_node(&failure.text));
+            .find_map(|work| failures.get(&(partition.id, *work)).map(|failure| failure.describe(*work)))
+            .map(|text| self.on_node(&text));
         Some(status)
     }
 

@@ -37,6 +37,8 @@ pub(super) struct Worker {
     pub(super) uploader: Client,
     pub(super) budget: Arc<UploadBudget>,
     pub(super) upload_wanted: Notify,
+    /// A new replica has yet to learn of the losses that other nodes have noted.
+    pub(super) notes_wanted: Notify,
     pub(super) checks: check::Checks,
     /// The keys of the notes of lost records that no longer hold, and that the store has not deleted.
     pub(super) mended_notes: RefCell<BTreeSet<String>>,
@@ -141,6 +143,7 @@ async fn run(
         store,
         uploader,
         upload_wanted: Notify::new(),
+        notes_wanted: Notify::new(),
         checks: Default::default(),
         mended_notes: Default::default(),
         ended_losses: Default::default(),

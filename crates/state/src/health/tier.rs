@@ -11,6 +11,8 @@ use crate::tier::{KEEPS_OLD_COPY, LACKS_SEGMENT_OF, MAY_BE_UPLOADED, MAY_HAVE_LA
 
 /// A shorter wait for an upload is ordinary work.
 const REPORTED_LAG_MS: u64 = 60_000;
+/// Stands beside the partitions for the search for the objects of deleted topics, which also fails if there are none.
+const CLEANUP: &str = "the cleanup of the store";
 
 /// The state of tiering for one replica.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -40,7 +42,7 @@ impl Examination {
             Some(start) => self.tier_copy = self.tier_copy.take().max(Some(error[start..].into())),
             None if error.contains(LACKS_SEGMENT_OF) => _ = self.tier_misses.insert(error.into()),
             None => {
-                let name = if error.contains(KEEPS_OLD_COPY) { "old copies" } else { "deleted topics" };
+                let name = if error.contains(KEEPS_OLD_COPY) { "old copies" } else { CLEANUP };
                 let known = &mut self.tiered.entry(name.into()).or_default().error;
                 *known = known.take().into_iter().chain([error.into()]).min_by_key(|error| rank(error));
             }
@@ -79,7 +81,7 @@ pub(super) fn problem(examination: &Examination) -> Option<Problem> {
         bytes => format!("uploads are {} and {} behind", bytes_text(bytes), time_text(lag_ms)),
     };
     let failing = || all.iter().filter_map(|(name, status)| Some((name, status.error.as_ref()?)));
-    let (severity, code, title, fix) = match failing().min_by_key(|(_, error)| rank(error).0) {
+    let (severity, code, title, fix) = match failing().min_by_key(|(name, error)| (rank(error).0, *name == CLEANUP)) {
         // The error may advise to delete records, so it needs its partition.
         Some((name, error)) => {
             let others = failing().filter(|(other, _)| *other != name).take(EXAMPLES_MAX);
@@ -116,6 +118,14 @@ mod tests {
         }
         let title = problem(&examination).unwrap().title;
         assert_eq!(title, "tiering fails (no upload waits; further failures: payments-0) for orders-0: lost");
+    }
+
+    #[test]
+    fn an_outage_is_shown_for_a_partition_first() {
+        let mut examination = Examination::new(Some(1), []);
+        examination.tier_deletion_fails("503");
+        examination.tiered("users", 0, &TierStatus { error: Some("503".into()), ..TierStatus::default() });
+        assert!(problem(&examination).unwrap().title.ends_with("the cleanup of the store) for users-0: 503"));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use crate::ids::{BrokerId, LogId, Offset, TimestampMs};
 use crate::metadata::hearing::{Hearing, unheard};
+use crate::metadata::record::BrokerRecord;
 use crate::metadata::{Image, Partition};
 use crate::rule::{Rule, upheld};
 
@@ -44,6 +45,10 @@ pub struct Conditions {
     with_reserve: BTreeSet<BrokerId>,
     damaged: DamagedReplicas,
     last_copies: LastCopies,
+    /// The nodes whose logs may have records that the object store has yet to show.
+    unchecked: BTreeSet<BrokerId>,
+    /// Those of these logs that are no replica any more.
+    old_copies: BTreeSet<(LogId, BrokerId)>,
     /// The nodes that have said which of their replicas are damaged, if any.
     damage_reporters: BTreeSet<BrokerId>,
     /// The time since which the records of one active node do not reach another.
@@ -103,7 +108,26 @@ impl Conditions {
         self.last_copies.extend(logs.map(|(log, offset)| ((log, id), offset)));
     }
 
-    /// Returns the reported last copies. In a partition with a known loss, it adds the replicas that cannot have checked their logs.
+    /// Notes whether the removal of a node has to wait for the checks of its logs.
+    pub fn note_awaited_checks(&mut self, id: BrokerId, awaits_checks: bool) {
+        _ = if awaits_checks { self.unchecked.insert(id) } else { self.unchecked.remove(&id) };
+    }
+
+    /// Notes all logs that a node keeps beyond its replicas, until the object store has shown their records.
+    pub fn note_old_copies(&mut self, id: BrokerId, logs: impl Iterator<Item = LogId>) {
+        self.old_copies.retain(|(_, node)| *node != id);
+        self.old_copies.extend(logs.map(|log| (log, id)));
+    }
+
+    /// Returns the leaving nodes whose removal waits for those checks. A stopped one waits until it returns or its directory is retired.
+    pub fn awaiting_checks(&self, image: &Image) -> BTreeSet<BrokerId> {
+        let is_checking = |node: &BrokerRecord| !node.fenced && self.unchecked.contains(&node.id);
+        let leaving = image.brokers().filter(|node| node.is_leaving());
+        leaving.filter(|node| is_checking(node) || image.is_down_with_tiered_logs(node)).map(|node| node.id).collect()
+    }
+
+    /// Returns the reported last copies. In a partition with a known loss, it adds the replicas that cannot have checked their logs,
+    /// and the nodes with old copies.
     pub fn last_copies(&self, image: &Image) -> LastCopies {
         let mut copies = LastCopies::new();
         let runs = |id: BrokerId| image.broker(id).is_some_and(|node| !node.fenced);
@@ -126,6 +150,9 @@ impl Conditions {
                 let adding = partition.adding().iter().copied().filter(|id| runs(*id));
                 let unchecked = partition.original().chain(adding).filter(|id| !has_checked(*id) && has_directory(*id));
                 copies.extend(unchecked.map(|id| ((log, id), MAY_KEEP_ANY)));
+                let keepers = self.old_copies.range((log, BrokerId::MIN)..=(log, BrokerId::MAX));
+                let keepers = keepers.filter(|(_, id)| has_directory(*id) && !partition.replicas.contains(id));
+                copies.extend(keepers.map(|old| (*old, MAY_KEEP_ANY)));
                 copies.extend((runs(id) && from != KEEPS_NOTHING).then_some(((log, id), from)));
             }
         }

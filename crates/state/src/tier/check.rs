@@ -8,6 +8,7 @@ use super::{LocalLog, SegmentId, Span, TieredLog, TieredSegment};
 use crate::ids::{BrokerId, LogId, Offset, TimestampMs};
 use crate::metadata::Image;
 use crate::metadata::fitness::{KEEPS_NOTHING, MAY_KEEP_ANY};
+use crate::metadata::record::BrokerRecord;
 use crate::rule::{Rule, upheld};
 
 /// The words by which the status knows the error of a replica that keeps lost records.
@@ -64,6 +65,12 @@ impl TieredLog {
         old.start.max(self.start_offset()) < old.end.min(self.end_offset()).min(present_start.unwrap_or(Offset::MAX))
     }
 
+    /// Returns the offset at which a node cuts the `old` log of a removed replica while the store is away. An outage fills the disks
+    /// with records that are not uploaded, and no other replica has deleted those.
+    pub fn end_in_outage(&self, old: Range<Offset>) -> Option<Offset> {
+        (old.start < self.end_offset() && self.end_offset() < old.end).then(|| self.end_offset())
+    }
+
     /// Returns the range that a replica uploads for a lost segment, if it has all records of that which are not deleted.
     pub fn replacement(&self, segment: &TieredSegment, local: LocalLog<'_>, stable_offset: Offset) -> Option<Span> {
         let span = Span::of(segment).rest_from(self.start_offset())?;
@@ -74,6 +81,11 @@ impl TieredLog {
 }
 
 impl Image {
+    /// Returns whether a node is down, and its logs may have records that the store has lost.
+    pub fn is_down_with_tiered_logs(&self, node: &BrokerRecord) -> bool {
+        node.fenced && node.raft_id().is_some() && self.tier().has_segments()
+    }
+
     /// Returns for each running node the last segment of one partition that it leads: one that `is_wanted`, or else that with the
     /// newest records.
     ///

@@ -2,11 +2,11 @@
 
 use chronik_state::metadata::elect::Edit;
 use chronik_state::metadata::fitness::{Conditions, DamagedReplicas, KEEPS_NOTHING, LastCopies, MAY_KEEP_ANY};
-use chronik_state::metadata::members::{Command, LogEnds, RefusalKind};
+use chronik_state::metadata::members::{Command, Declared, LogEnds, RefusalKind, Scaling};
 use chronik_state::metadata::offline::{ReplicaChange, ReplicaEvent};
 use chronik_state::metadata::quorum::{Quorum, VoterChange, Voters};
 use chronik_state::metadata::record::{NO_LEADER, Record};
-use chronik_state::metadata::{Controller, Partition, Reassignment};
+use chronik_state::metadata::{Controller, Decision, Partition, Reassignment};
 use chronik_state::partition::leader::Proposal;
 use chronik_state::tier::{Root, SegmentId, TierRecord, TieredSegment};
 
@@ -32,6 +32,41 @@ fn a_cancelled_removal_restores_replicas_and_leaders_after_any_step() {
         cluster.settle();
         assert_eq!(cluster.assignment(), before, "{nodes} nodes, {steps} steps");
         assert!(cluster.is_at_rest());
+    }
+}
+
+#[test]
+fn a_leaving_node_stays_until_it_has_checked_its_logs_or_is_removed_by_force() {
+    for is_stopped in [false, true] {
+        let (mut cluster, mut conditions) = (Cluster::new(4, 0), Conditions::default());
+        cluster.create(4, 3, |_| 1);
+        let log = cluster.image().partitions().next().unwrap().0;
+        let segment = TieredSegment { id: SegmentId::new(5, 0, 1), end_offset: 15, ..Default::default() };
+        let records = [
+            TierRecord::Root(Root::default()),
+            TierRecord::Topic { topic: log.topic, generation: 1 },
+            TierRecord::Segment { log, segment, epochs: Vec::new() },
+        ];
+        cluster.decide(|_| Decision { records: records.map(Record::Tier).into(), reply: () });
+        let remove = |force| Command::RemoveNode { id: 4, force, fewer_copies: false, accept_data_loss: false };
+        cluster.command(remove(false)).unwrap();
+        let stays = |cluster: &mut Cluster, conditions: &Conditions| {
+            cluster.reconciler.note_awaiting_checks(conditions.awaiting_checks(cluster.image()));
+            cluster.settle();
+            cluster.image().broker(4).is_some()
+        };
+        conditions.note_awaited_checks(4, true);
+        assert!(stays(&mut cluster, &conditions) && !cluster.image().has_replicas_on(4));
+        if is_stopped {
+            cluster.kill(4);
+            assert!(stays(&mut cluster, &Conditions::default()), "a new metadata leader has no report");
+            let scaling = cluster.image().scaling(Declared { replicas: 3, accepts_fewer_copies: false }, &|_| true);
+            assert!(matches!(scaling, Scaling::Undo(undo) if undo.replicas == 4), "its pod has to return");
+            cluster.command(remove(true)).unwrap();
+        } else {
+            conditions.note_awaited_checks(4, false);
+        }
+        assert!(!stays(&mut cluster, &conditions));
     }
 }
 

@@ -129,6 +129,15 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
             "node {id} may have records that the object store has lost, whose moves may wait until that loss has ended: see chronik-server cluster status"
         )
     }));
+    let unchecked = control.cluster.sessions.lock().survey.conditions.awaiting_checks(&image);
+    report
+        .obstacles
+        .extend(unchecked.into_iter().filter(|id| !image.has_replicas_on(*id) && !request.force).map(|id| {
+        format!(
+            "node {id} stays until the object store has shown its tiered records: see chronik-server cluster status. \
+             If the node is down, start it, or remove it with --force"
+        )
+    }));
     let (voters_max, lists_moves) = (control.config.voters_max, request.dry_run);
     Ok(on_another_thread(move || {
         report.nodes = report::nodes(&image, &quorum, voters_max);

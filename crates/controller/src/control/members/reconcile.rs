@@ -79,9 +79,11 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
     let Ok(damaged) = control.cluster.reported_damage() else { return Ok(()) };
     reconciler.borrow_mut().note_damaged(damaged);
     reconciler.borrow_mut().note_last_copies(control.metadata.last_copies());
+    let reports = control.cluster.sessions.lock().survey.conditions.clone();
     let decide = |controller: &Controller, voters: Option<&[u64]>| {
         // On a copy: a step that has to wait for leaders is decided again.
         let mut next = reconciler.borrow().clone();
+        next.note_awaiting_checks(reports.awaiting_checks(controller.image()));
         let Decision { records, reply } = next.step(controller, voters, &avoided, steady_ms());
         Decision { records, reply: (next, reply) }
     };

@@ -24,7 +24,7 @@ use chronik_wire::messages::describe_log_dirs_response::{
 use chronik_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use chronik_wire::no_space::with_no_space;
 use chronik_wire::offline_reason::of_offline_reason;
-use chronik_wire::old_copies::with_old_copies;
+use chronik_wire::old_copies::{with_old_copies, with_unchecked_copy};
 use chronik_wire::repeated_space::of_repeated_space;
 use chronik_wire::{ErrorCode, StrBytes, message, with_disk_silence};
 
@@ -46,6 +46,10 @@ async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest
                 result.is_cordoned = request.version() >= 5 && stores.directories.is_cordoned(store.index);
                 if request.version() >= 4 && stores.repeats_space(store) {
                     result.unknown_tagged_fields = of_repeated_space();
+                }
+                // A check that fails has entered its copy below before this mark ends.
+                if result.is_cordoned && stores.has_unchecked_copy(store) {
+                    result.unknown_tagged_fields = with_unchecked_copy(&result.unknown_tagged_fields);
                 }
                 if let Some((count, example)) = stores.old_copies(store).filter(|_| request.version() >= 2) {
                     result.unknown_tagged_fields = with_old_copies(&result.unknown_tagged_fields, count, &example);

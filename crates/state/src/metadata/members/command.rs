@@ -328,9 +328,12 @@ fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, force: F
         let is_unusable = |other: &BrokerId| held.offline.contains(other) || force.damaged.contains(&(log, *other));
         broker.raft_id().is_some() && !held.offline.contains(&id) && complete.all(is_unusable)
     };
-    let partitions: Vec<LogId> = held()
+    let partitions: Vec<LogId> = image
+        .partitions()
         .filter(|(log, partition)| {
-            depends(partition) || has_last_copy(*log, partition) || force.last_copies.contains_key(&(*log, id))
+            let is_needed = partition.replicas.contains(&id) && (depends(partition) || has_last_copy(*log, partition));
+            // Also the old copy of a replica that has moved away.
+            is_needed || force.last_copies.contains_key(&(*log, id))
         })
         .map(|(log, _)| log)
         .collect();

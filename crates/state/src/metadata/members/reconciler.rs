@@ -3,7 +3,7 @@
 //! The plan and the timers are not stored. A new metadata leader plans again from the image, and each step is one entry
 //! of the metadata log, so a stop or a crash can interrupt the work at any point.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -60,6 +60,7 @@ pub struct Reconciler {
     execution: Option<Execution>,
     damaged: DamagedReplicas,
     last_copies: LastCopies,
+    awaiting_checks: BTreeSet<BrokerId>,
 }
 
 #[derive(Debug, Clone)]
@@ -77,8 +78,15 @@ type Step = Decision<Option<Milestone>>;
 
 impl Reconciler {
     pub fn new(timeouts: Timeouts) -> Self {
-        let (damaged, last_copies) = Default::default();
-        Reconciler { timeouts, fenced_since_ms: BTreeMap::new(), execution: None, damaged, last_copies }
+        let (damaged, last_copies, awaiting_checks) = Default::default();
+        Reconciler {
+            timeouts,
+            fenced_since_ms: BTreeMap::new(),
+            execution: None,
+            damaged,
+            last_copies,
+            awaiting_checks,
+        }
     }
 
     /// Notes since when nodes are fenced. `now_ms` is of a monotonic clock.
@@ -98,6 +106,11 @@ impl Reconciler {
     /// Takes the present reports of last copies. A move that would delete one waits for its upload.
     pub fn note_last_copies(&mut self, last_copies: LastCopies) {
         self.last_copies = last_copies;
+    }
+
+    /// Takes the nodes that have yet to find the tiered records of their logs in the store. They stay members until then.
+    pub fn note_awaiting_checks(&mut self, nodes: BTreeSet<BrokerId>) {
+        self.awaiting_checks = nodes;
     }
 
     /// Returns the nodes whose votes go to observers.
@@ -213,6 +226,7 @@ impl Reconciler {
                 let votes = voters.is_none_or(|voters| broker.raft_id().is_some_and(|own| voters.contains(&own)));
                 if (votes && upheld(Rule::UnregisteredAfterItsVote))
                     || (image.has_replicas_on(id) && upheld(Rule::UnregisteredAfterItsReplicas))
+                    || self.awaiting_checks.contains(&id)
                 {
                     return None;
                 }

@@ -73,6 +73,10 @@ impl Image {
             let why = format!("node {id} is down, and has replicas of partitions without a leader");
             return undo(UNDO_AFTER_MS, why, "let its pod start, and scale down again");
         }
+        if let Some(id) = surplus.iter().find(|node| self.is_down_with_tiered_logs(node)).map(|node| node.id) {
+            let why = format!("node {id} is down, and has yet to find its tiered records in the object store");
+            return undo(UNDO_WHILE_DOWN_AFTER_MS, why, "let its pod start or replace its node, and scale down again");
+        }
         let fewer_copies = declared.accepts_fewer_copies;
         let staying: Vec<&BrokerRecord> = surplus.iter().copied().filter(|node| !node.is_leaving()).collect();
         if let Some(unused) = staying.iter().find(|node| node.raft_id().is_none()) {
