@@ -56,6 +56,9 @@ pub trait Visitor {
     /// Reports the name of such a property of a JSON object.
     fn undeclared_name(&mut self, _place: Self::Place, _name: &str) {}
 
+    /// Reports the number of such a field of a Protobuf message, once for each value.
+    fn undeclared_number(&mut self, _place: Self::Place, _message: &str, _number: u64) {}
+
     /// Reports that a value lacks a part of its encoding: digits of a JSON number, undeclared fields outside of a struct, or
     /// that a Protobuf field is set to null.
     fn lacks_part(&mut self, _place: Self::Place) {}

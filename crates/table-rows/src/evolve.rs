@@ -160,8 +160,9 @@ impl Evolver<'_> {
                 None => {
                     let mut unfilled = unfilled.iter().map(|index| &columns[*index]);
                     let half = unfilled.find(|column| self.may_be_half(column, field, (members, scope), depth));
-                    let split_from =
-                        half.map(|column| column.id).or_else(|| self.before.earlier_place(self.parent_id, &field.name));
+                    let split_from = half.map(|column| column.id).or_else(|| {
+                        self.before.earlier_place(self.parent_id, members.struct_name.unwrap_or_default(), field)
+                    });
                     (self.add(columns, field, is_branch, split_from)?, None)
                 }
             };
@@ -269,10 +270,13 @@ impl Evolver<'_> {
         depth: usize,
     ) -> bool {
         let origin = &self.origins[&column.id];
-        // Debezium sends a renamed column as a new one. A dropped column counts for the first of its type that follows.
+        // Debezium sends a renamed column as a new one, and some numbers identify no field. A dropped column counts for the
+        // first of its type that follows.
         let may_be_renamed = || {
             let is_reported = self.before.origins.values().any(|other| other.split_from == Some(column.id));
-            self.source.unwraps_debezium && can_hold(&column.kind, &field.kind) && !is_reported
+            (self.source.unwraps_debezium || scope.follows_on_number(field, origin))
+                && can_hold(&column.kind, &field.kind)
+                && !is_reported
         };
         // The values of a struct that becomes a union, or back, go to other members.
         (depth > 1 && !members.may_fill(origin))

@@ -166,14 +166,17 @@ impl Scope<'_> {
 
     /// Returns whether a field that gets a new column may be the one that has filled another, which it cannot continue.
     pub(crate) fn may_continue(self, field: &Field, origin: &Origin) -> bool {
-        let has_number = |message: &str| {
-            let identifies = !self.is_renumbered && !is_numbered_by_position(message);
-            identifies && self.has_number(field, origin) == Some(true) && origin.span(message).reaches(self.schema_id)
-        };
+        let numbers_identify = |message: &str| !self.is_renumbered && !is_numbered_by_position(message);
         origin.name == field.name
             || aliases(field).any(|alias| *alias == origin.name)
             || origin.former.get(&field.name).is_some_and(|until| self.schema_id < *until)
-            || self.message.is_some_and(has_number)
+            || (self.message.is_some_and(numbers_identify) && self.follows_on_number(field, origin))
+    }
+
+    /// Returns whether a field has the number of a column, and no version between them is known to lack it.
+    pub(crate) fn follows_on_number(self, field: &Field, origin: &Origin) -> bool {
+        self.has_number(field, origin) == Some(true)
+            && self.message.is_some_and(|message| origin.span(message).reaches(self.schema_id))
     }
 
     /// An equal number proves a rename only between versions that the registry has compared.

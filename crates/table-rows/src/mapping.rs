@@ -34,6 +34,9 @@ pub(crate) const FIRST_RESERVED_FIELD_ID: i32 = i32::MAX - 200;
 /// The column of values without a schema.
 pub(crate) const TEXT_COLUMN: &str = "_text";
 
+/// The column of values whose schema has no fields.
+pub(crate) const VALUE_COLUMN: &str = "value";
+
 /// The highest IDs stay.
 const NOTED_SCHEMAS_MAX: usize = 256;
 /// For one struct. From this number on, any name in it counts as one of them.
@@ -55,7 +58,7 @@ pub struct Mapping {
     /// The [`Origins`] take a higher schema ID for a later version. A version that another subject has registered first keeps its
     /// low ID, and has the number here in its place. `None` in a table from before this rule, which goes by the IDs alone.
     pub(crate) ranks: Option<BTreeMap<i32, i32>>,
-    /// The hashed names of JSON properties that rows have only in `_raw`, because their schema lacked them, by the ID of their struct.
+    /// The hashed names of JSON properties, and numbers of Protobuf fields, that rows have only in `_raw`, because their schema lacked them, by the ID of their struct.
     pub(crate) undeclared: BTreeMap<i32, BTreeSet<u32>>,
     /// The hashed names of the JSON properties that keep a column although the latest version lacks them: they had one in the
     /// replaced table, or a record has had them.
@@ -161,6 +164,14 @@ struct Property<T> {
 
 pub(crate) fn name_hash(name: &str) -> u32 {
     crc32fast::hash(name.as_bytes())
+}
+
+/// Stands in the place of a [`name_hash`] for a Protobuf field that the schema of its record lacks.
+pub(crate) fn number_hash(message: &str, number: u64) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(message.as_bytes());
+    hasher.update(&number.to_be_bytes());
+    hasher.finalize()
 }
 
 impl Origin {
@@ -344,9 +355,12 @@ impl Mapping {
     }
 
     /// Returns the column in which earlier rows may have the values of a new one: `_raw`, `_text`, or for a new `_text` a typed one.
-    pub(crate) fn earlier_place(&self, parent_id: i32, name: &str) -> Option<i32> {
+    pub(crate) fn earlier_place(&self, parent_id: i32, message: &str, field: &chronik_schema::Field) -> Option<i32> {
+        let name = field.name.as_str();
+        let mut hashes =
+            field.number.map(|number| number_hash(message, number.into())).into_iter().chain([name_hash(name)]);
         let is_undeclared = match self.undeclared.get(&parent_id) {
-            Some(names) => names.len() >= UNDECLARED_NAMES_MAX || names.contains(&name_hash(name)),
+            Some(names) => names.len() >= UNDECLARED_NAMES_MAX || hashes.any(|hash| names.contains(&hash)),
             None => self.undeclared.len() >= UNDECLARED_STRUCTS_MAX,
         };
         let changes_typing = |(_, origin): &(&i32, &Origin)| {

@@ -12,7 +12,7 @@ use serde::de::IgnoredAny;
 
 use crate::evolve::{Source, evolve};
 use crate::limits::COLUMNS_MAX;
-use crate::mapping::{Mapping, TEXT_COLUMN};
+use crate::mapping::{Mapping, TEXT_COLUMN, VALUE_COLUMN};
 use crate::paths::Paths;
 use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
 use crate::retired::{Retired, with_retired};
@@ -353,7 +353,8 @@ impl Plans {
         if self.bytes > PLANS_BYTES_MAX || self.by_prefix.len() == PREFIXES_MAX || self.by_schema.len() == IDS_MAX {
             self.clear();
         }
-        let only_column = if matches!(encoding, Encoding::Text | Encoding::Change) { TEXT_COLUMN } else { "value" };
+        let only_column =
+            if matches!(encoding, Encoding::Text | Encoding::Change) { TEXT_COLUMN } else { VALUE_COLUMN };
         let (schema_id, unwraps_debezium) = (lookup.schema_id.unwrap_or(0), self.unwraps_debezium);
         let arranges_columns = self.arranges_columns;
         let tree = match tree {

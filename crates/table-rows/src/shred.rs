@@ -6,7 +6,7 @@ use crate::chunk::Cell;
 use crate::convert::{self, Conversion, Parts, out_of_range};
 use crate::layout::{ROOT, ROOT_ID};
 use crate::limits::ROW_BYTES_MAX;
-use crate::mapping::{UNDECLARED_NAMES_MAX, name_hash};
+use crate::mapping::{UNDECLARED_NAMES_MAX, name_hash, number_hash};
 use crate::placeholder::{DELETED, PLACEHOLDER, Placeholders, Unchanged, encodes_placeholder};
 use crate::row_group::RowGroup;
 use crate::step::{Action, Step};
@@ -32,7 +32,7 @@ pub(crate) struct Shredder<'a> {
     deleted_column: Option<i32>,
     /// That field is true.
     marks_deletion: bool,
-    /// The hashed names of the properties that the schema lacks, each after the ID of its struct.
+    /// The hashed names of the properties, or numbers of the fields, that the schema lacks, each after the ID of its struct.
     pub(crate) undeclared: Vec<(i32, u32)>,
 }
 
@@ -204,6 +204,14 @@ impl<'a> Visitor for Shredder<'a> {
     fn undeclared_name(&mut self, place: Place<'a>, name: &str) {
         if place.step.action == Action::Struct && self.undeclared.len() < UNDECLARED_NAMES_MAX {
             self.undeclared.push((place.step.column(), name_hash(name)));
+        }
+    }
+
+    fn undeclared_number(&mut self, place: Place<'a>, message: &str, number: u64) {
+        let field = (place.step.column(), number_hash(message, number));
+        let is_repeated = self.undeclared.last() == Some(&field);
+        if place.step.action == Action::Struct && !is_repeated && self.undeclared.len() < UNDECLARED_NAMES_MAX {
+            self.undeclared.push(field);
         }
     }
 

@@ -158,6 +158,10 @@ impl<V: Visitor> Decoder<'_, V> {
         if !unknown.is_empty() {
             self.visitor.undeclared(place, unknown);
         }
+        let mut rest = Input(unknown);
+        while !rest.0.is_empty() {
+            self.visitor.undeclared_number(place, message.descriptor.full_name(), read_field(&mut rest)?.0 >> 3);
+        }
         self.visitor.end(place, Container::Struct, 0)
     }
 
@@ -241,8 +245,7 @@ fn scan<'a>(
     let mut entries = Vec::with_capacity(message.fields.len().min(bytes.len() / 2));
     while !input.0.is_empty() {
         let start = input.0;
-        let tag = input.varint()?;
-        let entry = if tag & 7 == GROUP_START { read_group(&mut input)? } else { read(&mut input, tag & 7)? };
+        let (tag, entry) = read_field(&mut input)?;
         if tag >> 3 == 0 {
             return Err(RecordError::new("a field has the number 0"));
         }
@@ -260,6 +263,13 @@ fn scan<'a>(
     }
     entries.sort_by_key(|entry| entry.position);
     Ok(entries)
+}
+
+/// Returns the next tag and its value.
+#[inline]
+fn read_field<'a>(input: &mut Input<'a>) -> Result<(u64, Entry<'a>), RecordError> {
+    let tag = input.varint()?;
+    Ok((tag, if tag & 7 == GROUP_START { read_group(input)? } else { read(input, tag & 7)? }))
 }
 
 /// A field of a oneof clears the other fields that were set before it.

@@ -136,3 +136,17 @@ fn dropped_properties_give_way_at_the_limit_of_columns() {
     fresh.send_bytes(Value::from_iter((0..20).chain([500]).map(|number| (format!("p{number}"), 1))).to_string());
     assert_eq!(splits(&fresh), 20);
 }
+
+#[test]
+fn a_rebuild_reports_a_property_that_the_column_of_the_whole_value_had() {
+    let [one, with_value] = [&[("a", "integer")][..], &[("a", "integer"), ("value", "{}")]].map(json_object);
+    for (old, new, expected) in
+        [("{'type':'object'}", &one, 1), ("{'type':'object'}", &with_value, 1), (&with_value, &one, 0)]
+    {
+        let (value, mut table) = (r#"{"a":1,"b":2}"#, Table::of(Format::Json, &[old]));
+        table.send_bytes(value);
+        let mut next = rebuilt(&mut table, std::slice::from_ref(new));
+        next.send_bytes(value);
+        assert_eq!(splits(&next), expected, "{old}");
+    }
+}

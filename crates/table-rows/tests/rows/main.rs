@@ -7,6 +7,7 @@ mod files;
 mod histories;
 mod json_properties;
 mod placeholders;
+mod protobuf_numbers;
 mod random;
 mod types;
 
