@@ -69,7 +69,7 @@ impl CatchUpWatch {
             Some((replicas, example)) if warned.insert(store.index) => warn!(
                 replicas,
                 "replicas such as {example} do not catch up, because the disk of {path} {state}. \
-                 Fix: free space there, or give them to another node"
+                 Fix: free space or inodes there, or give them to another node"
             ),
             None if warned.remove(&store.index) => info!("no replica waits for space in {path} any more"),
             _ => {}

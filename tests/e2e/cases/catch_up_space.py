@@ -25,7 +25,7 @@ class TwoDisks(ChronikNode):
     """Its directories `a` and `b` are small disks in a mount namespace of the process."""
 
     def _command(self):
-        return with_tmpfs(self.directory / "a", "size=160m", *with_tmpfs(self.directory / "b", "size=160m", *super()._command()))
+        return with_tmpfs(self.directory / "a", "size=160m,nr_inodes=1000", *with_tmpfs(self.directory / "b", "size=160m", *super()._command()))
 
     def filler(self, disk):
         return Path(f"/proc/{self.pid}/root{self.directory}/{disk}/filler")
@@ -92,6 +92,21 @@ def a_move_that_does_not_fit_is_refused_or_pauses(cx):
     target.filler("a").unlink()
     wait_for_replicas(cx.cluster, big, [2])
     eventually(lambda: "CATCH_UP_PAUSED" not in problems(cx), "the problem ends")
+
+
+@case(nodes=3, only_chronik=True)
+def a_replica_that_catches_up_leaves_the_last_inodes(cx):
+    target, big, live = start(cx, "a")
+    fillers = target.filler("a")
+    fillers.mkdir()
+    for number in range(os.statvfs(fillers).f_favail - 50):
+        (fillers / str(number)).touch()
+    reassign(cx.cluster[1], big, [2])
+    paused = eventually(lambda: problems(cx).get("CATCH_UP_PAUSED"), "the replica pauses", timeout_s=60)
+    assert "inodes" in paused["fix"] and "DISK_FULL" not in problems(cx), problems(cx)
+    write_to_each(cx, live, [0], b"b")
+    shutil.rmtree(fillers)
+    wait_for_replicas(cx.cluster, big, [2])
 
 
 @breadth

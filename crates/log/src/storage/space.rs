@@ -19,7 +19,7 @@ impl Storage {
         let note_filling = |space: &chronik_disk::DiskSpace| {
             let wanted = shared.options.disk_reserve_bytes.saturating_mul(2).max(space.total_bytes / 20);
             shared.filling.store(space.usable_bytes < wanted, Ordering::Relaxed);
-            shared.note_catch_up_space(&check, space.usable_bytes);
+            shared.note_catch_up_space(&check, space.usable_bytes, has_inodes_for_move(space));
         };
         let spaces = || self.disk_space().ok().inspect(note_filling).into_iter().chain(wal_space());
         let look = || {
@@ -46,7 +46,7 @@ impl Storage {
         if shared.wants_space_check()
             && let Ok(space) = self.disk_space()
         {
-            shared.note_catch_up_space(&counts, space.usable_bytes);
+            shared.note_catch_up_space(&counts, space.usable_bytes, has_inodes_for_move(&space));
         }
     }
 

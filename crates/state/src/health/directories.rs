@@ -92,7 +92,7 @@ impl Examination {
                 Severity::Degraded,
                 "CATCH_UP_PAUSED",
                 format!("is nearly full, so replicas do not catch up there: {count}, such as {example}"),
-                "free space on that disk, shorten the retention of its topics, or give these replicas to another node \
+                "free space or inodes on that disk, shorten the retention of its topics, or give these replicas to another node \
                  with chronik-server cluster move; they go on by themselves"
                     .into(),
             ),

@@ -19,6 +19,8 @@ pub(crate) struct CatchUpSpace {
     taken_bytes_max: AtomicU64,
     /// The largest append that such a replica was offered since the start, if a file of the write-ahead log is smaller.
     oversized_bytes: AtomicU64,
+    /// The last look has found fewer inodes than a replica that moves needs.
+    lacks_inodes: AtomicBool,
     pub(crate) is_check_wanted: AtomicBool,
 }
 
@@ -30,6 +32,7 @@ impl Default for CatchUpSpace {
             checked_bytes: 0.into(),
             taken_bytes_max: u64::MAX.into(),
             oversized_bytes: 0.into(),
+            lacks_inodes: false.into(),
             is_check_wanted: false.into(),
         }
     }
@@ -70,7 +73,12 @@ impl Shared {
     }
 
     pub(crate) fn lacks_catch_up_space(&self, catch_up: CatchUp) -> bool {
-        let is_refused = if catch_up == CatchUp::Needed { self.is_scarce() } else { self.is_full() };
+        let is_refused = match catch_up {
+            CatchUp::Needed => self.is_scarce(),
+            CatchUp::Spare | CatchUp::Ending => {
+                self.is_full() || self.catch_up_space.lacks_inodes.load(Ordering::Relaxed)
+            }
+        };
         is_refused || self.left_bytes() <= self.floor_bytes(catch_up)
     }
 
@@ -112,7 +120,8 @@ impl Shared {
         SpaceCheck { taken_bytes, unwritten_bytes }
     }
 
-    pub(crate) fn note_catch_up_space(&self, check: &SpaceCheck, usable_bytes: u64) {
+    pub(crate) fn note_catch_up_space(&self, check: &SpaceCheck, usable_bytes: u64, has_inodes: bool) {
+        self.catch_up_space.lacks_inodes.store(!has_inodes, Ordering::Relaxed);
         let max = check.taken_bytes.saturating_add(usable_bytes.saturating_sub(check.unwritten_bytes));
         self.catch_up_space.taken_bytes_max.store(max, Ordering::Relaxed);
     }

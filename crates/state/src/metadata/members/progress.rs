@@ -103,7 +103,9 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
 
 /// Returns the obstacle of a node whose replicas do not catch up, because a disk is nearly full.
 pub fn lack_of_space(id: BrokerId) -> String {
-    format!("replicas on node {id} lack the disk space to catch up: free space there, or give them to another node")
+    format!(
+        "replicas on node {id} lack the disk space to catch up: free space or inodes there, or give them to another node"
+    )
 }
 
 /// Returns the obstacle of a node whose new replicas are offline.
