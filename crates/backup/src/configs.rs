@@ -116,6 +116,11 @@ pub(super) async fn alter(cluster: &Cluster, resource_type: i8, changes: &[Chang
     send(cluster, resource_type, changes, false).await
 }
 
+/// Fails as [`alter`] would, and changes nothing.
+pub(super) async fn validate(cluster: &Cluster, resource_type: i8, changes: &[Change<'_>]) -> Result<(), Error> {
+    send(cluster, resource_type, changes, true).await
+}
+
 async fn send(cluster: &Cluster, resource_type: i8, changes: &[Change<'_>], validate_only: bool) -> Result<(), Error> {
     let resources = changes.iter().filter(|(_, configs)| !configs.is_empty()).map(|(name, configs)| {
         let configs = configs.iter().map(|(name, value)| {

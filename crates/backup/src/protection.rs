@@ -9,9 +9,10 @@ use chronik_operations::acls::{self, known_acl};
 use chronik_operations::configs::{BROKER, describe};
 use chronik_operations::if_served;
 use chronik_operations::moves::registered;
+use chronik_state::access::ANONYMOUS;
 use chronik_state::access::acl::{Acls, Operation};
+use chronik_state::backup::anonymous::{AnonymousAccess, SERVED_CONFIG, Served};
 use chronik_state::backup::exposure::{AclMode, Protection};
-use chronik_state::backup::readers::ANONYMOUS;
 use chronik_tier::backup::Contents;
 use futures_util::future::join_all;
 
@@ -20,7 +21,6 @@ use crate::requests::{check, not_yet};
 
 /// A node that is silent for so long holds up neither a point nor a restore.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
-const AUTHENTICATES: &str = "chronik.authenticates";
 
 /// The operations that the user may perform on a resource, as the bits of KIP-430.
 #[derive(Clone, Copy)]
@@ -32,10 +32,10 @@ pub(crate) struct Live {
     pub(crate) protection: Protection,
     pub(crate) strictest_mode: AclMode,
     pub(crate) rights: Rights,
-    /// Each listener demands a login or a certificate. `None` if no node denies that, and one does not tell.
-    pub(crate) authenticates: Option<bool>,
-    /// A node has `User:ANONYMOUS` as a super user.
-    pub(crate) trusts_anonymous: bool,
+    /// Through all nodes that tell it.
+    pub(crate) anonymous: Option<AnonymousAccess>,
+    /// A node that answers does not tell it.
+    pub(crate) hides_anonymous: bool,
     /// The nodes that are stopped or have not told their mode.
     pub(crate) silent_nodes: Vec<i32>,
 }
@@ -45,8 +45,7 @@ pub(crate) struct Live {
 struct NodeAccess {
     mode: AclMode,
     /// `None` if it has not told.
-    authenticates: Option<bool>,
-    trusts_anonymous: bool,
+    anonymous: Option<AnonymousAccess>,
 }
 
 impl Rights {
@@ -72,8 +71,8 @@ impl Live {
                 protection: Protection::default(),
                 strictest_mode: AclMode::Unknown,
                 rights,
-                authenticates: None,
-                trusts_anonymous: false,
+                anonymous: None,
+                hides_anonymous: true,
                 silent_nodes: Vec::new(),
             });
         }
@@ -85,15 +84,12 @@ impl Live {
         if let Some(all) = registered(cluster).await? {
             silent_nodes = all.into_iter().filter(|id| !nodes.contains_key(id)).collect();
         }
-        let trusts_anonymous = nodes.values().any(|node| node.trusts_anonymous);
-        let told = || nodes.values().map(|node| node.authenticates);
-        let authenticates = told().find(|told| *told == Some(false)).or(told().min()).flatten();
         Ok(Live {
             protection,
             strictest_mode: modes().fold(mode, Ord::max),
             rights,
-            authenticates,
-            trusts_anonymous,
+            anonymous: nodes.values().filter_map(|node| node.anonymous).reduce(AnonymousAccess::wider),
+            hides_anonymous: nodes.values().any(|node| node.anonymous.is_none()),
             silent_nodes,
         })
     }
@@ -109,11 +105,11 @@ pub(crate) async fn save(cluster: &Cluster, contents: &mut Contents, previous: O
     let (stored, is_enforced) = acls::read_stored(cluster).await?;
     let has_acls = is_enforced || !stored.is_empty();
     // A cluster without any security does not wait for a slow node.
-    let (nodes, silent) =
-        match has_acls || previous.is_some_and(|it| it.authenticates) || controller_authenticates(cluster).await? {
-            true => ask_nodes(cluster, Rights::on_cluster(cluster).await?).await?,
-            false => Default::default(),
-        };
+    let had_logins = previous.and_then(|it| it.anonymous).is_some_and(|it| it.served < Served::All);
+    let (nodes, silent) = match has_acls || had_logins || controller_has_logins(cluster).await? {
+        true => ask_nodes(cluster, Rights::on_cluster(cluster).await?).await?,
+        false => Default::default(),
+    };
     let strictest = nodes.values().map(|node| node.mode).max().filter(|_| has_acls);
     let mode = match is_enforced {
         true => strictest.filter(|mode| !mode.is_unenforced()).unwrap_or(AclMode::Enforced),
@@ -123,9 +119,9 @@ pub(crate) async fn save(cluster: &Cluster, contents: &mut Contents, previous: O
     let is_partial = (has_acls && !silent.is_empty()) || mode == AclMode::Enforced;
     contents.acl_mode =
         if is_partial { mode.with_silent_node(previous.map(|it| it.acl_mode).unwrap_or_default()) } else { mode };
-    let is_partial = !silent.is_empty() || nodes.values().any(|node| node.authenticates.is_none());
-    let earlier = previous.filter(|_| is_partial).map(|previous| previous.authenticates);
-    contents.authenticates = nodes.values().filter_map(|node| node.authenticates).chain(earlier).min() == Some(true);
+    let is_partial = !silent.is_empty() || nodes.values().any(|node| node.anonymous.is_none());
+    let earlier = previous.filter(|_| is_partial).and_then(|previous| previous.anonymous);
+    contents.anonymous = nodes.values().filter_map(|node| node.anonymous).chain(earlier).reduce(AnonymousAccess::wider);
     contents.acls = stored;
     Ok(())
 }
@@ -134,10 +130,10 @@ pub(crate) fn saved_in(contents: &Contents) -> Protection {
     Protection { acls: Acls::default().with(contents.acls.iter().filter_map(known_acl)), mode: contents.acl_mode }
 }
 
-async fn controller_authenticates(cluster: &Cluster) -> Result<bool, Error> {
+async fn controller_has_logins(cluster: &Cluster) -> Result<bool, Error> {
     let Some(controller) = cluster.metadata(Topics::None).await?.controller else { return Ok(false) };
     let brief = cluster.with_total_timeout(cluster.time_left().min(NODE_TIMEOUT));
-    Ok(configs_of(&brief, controller).await.get(AUTHENTICATES).is_some_and(|value| value == "true"))
+    Ok(anonymous_access(&configs_of(&brief, controller).await).is_some_and(|it| it.served < Served::All))
 }
 
 /// Returns the settings of the running nodes that answer, and the other running ones. They differ while a change is rolled out.
@@ -153,19 +149,22 @@ async fn ask_nodes(cluster: &Cluster, rights: Rights) -> Result<(BTreeMap<i32, N
 async fn ask_node(cluster: &Cluster, id: i32, rights: Rights) -> Result<NodeAccess, Error> {
     let mode = acls::mode_of(cluster, id).await?;
     if !rights.allow(Operation::DescribeConfigs) {
-        return Ok(NodeAccess { mode, authenticates: None, trusts_anonymous: false });
+        return Ok(NodeAccess { mode, anonymous: None });
     }
     let configs = configs_of(cluster, id).await;
     let flag = |name: &str| configs.get(name)?.parse::<bool>().ok();
-    let trusts_anonymous =
-        configs.get("super.users").is_some_and(|users| users.split(';').any(|user| user == ANONYMOUS));
     let mode = match flag("allow.everyone.if.no.acl.found") {
         _ if mode != AclMode::Enforced => mode,
         Some(true) => AclMode::Open,
         Some(false) => AclMode::Closed,
         None => mode,
     };
-    Ok(NodeAccess { mode, authenticates: flag(AUTHENTICATES), trusts_anonymous })
+    Ok(NodeAccess { mode, anonymous: anonymous_access(&configs) })
+}
+
+fn anonymous_access(configs: &BTreeMap<String, String>) -> Option<AnonymousAccess> {
+    let is_super_user = configs.get("super.users").is_some_and(|users| users.split(';').any(|user| user == ANONYMOUS));
+    Some(AnonymousAccess { served: Served::parse(configs.get(SERVED_CONFIG)?)?, is_super_user })
 }
 
 /// Returns the configs of a node, or none if it does not tell them.

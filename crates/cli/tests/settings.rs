@@ -81,7 +81,7 @@ const SHOWN: &[(&str, &[&str])] = &[
 
 /// Configs of a broker that only tell what holds anyway.
 const TOLD_ONLY: &[&str] = &[
-    "chronik.authenticates",
+    "chronik.anonymous.requests",
     "chronik.program",
     "group.streams.assignors",
     "inter.broker.listener.name",

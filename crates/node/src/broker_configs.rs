@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use chronik_runtime::config::{Advertise, Config, SyncPolicy};
+use chronik_state::backup::anonymous::SERVED_CONFIG;
 
 /// Adds them to [`Config::kafka`]. `listening` has the ports that the system gave.
 pub(crate) fn add_own(config: &mut Config, listening: &[SocketAddr]) {
@@ -21,11 +22,9 @@ fn by_kafka_names(config: &Config, listening: &[SocketAddr]) -> Vec<(&'static st
         .iter()
         .flat_map(|named| named.listen.iter().map(|address| format!("{}://{address}", named.name)));
     let listeners: Vec<_> = listening.iter().map(|address| format!("PLAINTEXT://{address}")).chain(named).collect();
-    let has_open_api = config.security.http.api != Some(false) && !config.api_authenticates();
-    let authenticates = !has_open_api && config.listeners().iter().all(|listener| listener.authenticates());
     let mut told = vec![
         ("broker.id", config.node_id.to_string()),
-        ("chronik.authenticates", authenticates.to_string()),
+        (SERVED_CONFIG, config.anonymous_requests().name().to_owned()),
         ("chronik.program", config.program.clone()),
         ("listeners", listeners.join(",")),
         ("log.dirs", log_dirs(config)),

@@ -1,6 +1,7 @@
 """A restore beside other writers, listeners and nodes than those of the saved topic."""
 
 from harness import commands
+from harness.audit import trail
 from harness.backups import destroy, run_as
 from harness.commands import REFUSED
 from harness.context import equal, eventually
@@ -29,6 +30,10 @@ def a_copy_keeps_out_the_users_who_may_not_change_its_original(cx):
     for topic in "own.pay", "old.pay":
         run_as(cx, security, "bob", f"produce {topic}", stdin="record\n", code=DENIED)
         run_as(cx, security, "eve", f"topic delete {topic} --yes", code=DENIED)
+    # The opening comes last, so a restore that is killed leaves no open copy without its denials.
+    eventually(lambda: trail(cx.broker.log_path, event="denial", resource="old.pay", action="Write"), "the trail has the restore")
+    changes = trail(cx.broker.log_path, event="change", result="success")
+    equal([(line["action"], line["resource"]) for line in changes][-1], ("AlterConfigs", "old.pay"))
 
 
 def start_with_logins(cx, security):
@@ -38,8 +43,8 @@ def start_with_logins(cx, security):
     eventually(lambda: run_as(cx, security, ADMIN, "topic list", code=None).code == 0, "the node serves its administrator")
 
 
-def lose_a_node_with_logins(cx, acl, *lines):
-    security = Security(cx).attach(cx.use(cx.new_broker("broker")), acl=acl, security={"protocol": "SASL_PLAINTEXT"})
+def lose_a_node_with_logins(cx, acl, *lines, **tables):
+    security = Security(cx).attach(cx.use(cx.new_broker("broker")), acl=acl, security={"protocol": "SASL_PLAINTEXT"}, **tables)
     start_with_logins(cx, security)
     for line in "topic create pay", *lines, "backup create":
         run_as(cx, security, ADMIN, line)
@@ -85,6 +90,20 @@ def a_restore_names_an_http_api_without_the_login_of_the_saved_cluster(cx):
         start_with_logins(cx, security)
         equal("the saved cluster demanded a login" in run_as(cx, security, ADMIN, "backup restore").error, bool(http))
         destroy(cx, security.nodes)
+
+
+@case(fresh=True, only_chronik=True)
+def an_api_that_only_reads_without_a_login_excuses_no_other_access(cx):
+    reads = {"anonymous": True, "read_only": True}
+    security = lose_a_node_with_logins(cx, {"enabled": True}, "acl add --user * --operation Write --topic pay", http=reads)
+    for cause, http, acl in ("a login for each change", {"anonymous": True}, {"enabled": True}), ("super user `User:ANONYMOUS`", reads, ACL):
+        cx.broker.tables |= {"http": http, "acl": acl}
+        start_with_logins(cx, security)
+        assert cause in " ".join(run_as(cx, security, ADMIN, "backup restore", code=REFUSED).error.split())
+        destroy(cx, security.nodes)
+    cx.broker.tables["acl"] = {"enabled": True}
+    start_with_logins(cx, security)
+    assert "without a login" not in run_as(cx, security, ADMIN, "backup restore").error
 
 
 @breadth

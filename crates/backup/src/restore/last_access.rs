@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use chronik_client::Cluster;
 use chronik_operations::acls::{known_acl, read_stored};
 use chronik_state::access::acl::{PatternType, Permission, Resource};
+use chronik_state::backup::anonymous::AnonymousAccess;
 use chronik_state::backup::exposure::AclMode;
 use chronik_state::backup::gains::{Gains, takes_later, takes_later_users};
 use chronik_tier::backup::{Acl, Contents};
@@ -64,7 +65,7 @@ impl LastState {
             point.acls = [later.acls.clone(), kept].concat();
             point.acl_mode = point.acl_mode.max(later.acl_mode);
             // A later backup may lack this fact.
-            point.authenticates |= later.authenticates;
+            point.anonymous = point.anonymous.into_iter().chain(later.anonymous).reduce(AnonymousAccess::stricter);
         }
         if !revoked.is_empty() {
             let (source, revoked) = (&self.source, describe(&revoked));

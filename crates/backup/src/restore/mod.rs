@@ -212,7 +212,8 @@ pub async fn run(
         subjects::name_originals(cluster, &contents.topics, &foreign_ids.proven(), observer).await;
         observer.before_opening(&summary.lacks).await;
         // Denials come last, because they may apply to the user of the restore.
-        Box::pin(readers::deny_and_open(cluster, &copies, &contents.topics, observer)).await.map(|()| lacks)
+        lacks.extend(Box::pin(readers::deny_and_open(cluster, &copies, &contents.topics, observer)).await?);
+        Ok(lacks)
     };
     let lacks = until_interrupted(Box::pin(work), observer).await.inspect_err(|_| {
         // Only the label of a journal's point remembers a relative time.

@@ -107,23 +107,34 @@ fn check_unseen(options: &RestoreOptions, copies: &str, observer: &dyn Observer)
     Err(Error::WiderAccess { what, fix: fix.to_owned() })
 }
 
-/// Adds the ACLs of the copies, and opens the topics.
+/// Adds the ACLs of the copies, and opens the topics. Returns the denials that an open copy lacks, in words.
 pub(super) async fn deny_and_open(
     cluster: &Cluster,
     copies: &CopyAcls,
     topics: &[Topic],
     observer: &dyn Observer,
-) -> Result<(), Error> {
-    let (before, after) = copies.around_opening();
-    create(cluster, &before).await?;
-    Box::pin(open_with_first_acls(cluster, copies, topics, observer)).await?;
-    create(cluster, &after).await.inspect_err(|_| {
-        let names = listed("topic", &distinct(after.iter().copied(), |acl| acl.name.as_str()));
-        let text = format!(
-            "warning: {names} is open, and lacks the denials of All and AlterConfigs on its old name. Add them"
-        );
-        observer.remark(&harmless(&text));
-    })
+) -> Result<Option<String>, Error> {
+    let denials = copies.against_opening();
+    create(cluster, &Vec::from_iter(copies.all())).await?;
+    let may_refuse = !copies.bare.is_empty() || !denials.is_empty();
+    let attempt = async {
+        // A request that is denied for some topics would open the others.
+        if may_refuse {
+            configs::validate(cluster, configs::TOPIC, &openings(topics)).await?;
+        }
+        open(cluster, topics).await
+    };
+    match attempt.await {
+        Err(Error::Cluster(error)) if error.is_denied() && may_refuse => {}
+        opened => return opened.map(|()| None),
+    }
+    let opened = Box::pin(open_without(cluster, &denials, copies, topics, observer)).await;
+    let denied_again = create(cluster, &denials).await;
+    opened?;
+    Ok(denied_again.err().map(|error| {
+        let names = listed("topic", &distinct(denials.into_iter(), |acl| acl.name.as_str()));
+        harmless(&format!("the denials of All and AlterConfigs that the old name of {names} has: {error}"))
+    }))
 }
 
 async fn create(cluster: &Cluster, wanted: &[&Acl]) -> Result<(), Error> {
@@ -131,43 +142,52 @@ async fn create(cluster: &Cluster, wanted: &[&Acl]) -> Result<(), Error> {
     created.map_err(|error| Error::InPart(Part::Acls, Box::new(error)))
 }
 
-async fn open_with_first_acls(
+/// Opens the topics for a user whom the ACLs of the copies refuse: by one of the `denials`, or by being the first ones.
+async fn open_without(
     cluster: &Cluster,
+    denials: &[&Acl],
     copies: &CopyAcls,
     topics: &[Topic],
     observer: &dyn Observer,
 ) -> Result<(), Error> {
-    match open(cluster, topics).await {
-        Err(Error::Cluster(error)) if error.is_denied() && !copies.bare.is_empty() => {}
-        opened => return opened,
-    }
     // The user has filled these topics without an ACL and is no super user. So every user could alter their configs until now.
-    let names = listed("topic", &Vec::from_iter(copies.bare.iter().map(String::as_str)));
-    observer.remark(&harmless(&format!(
-        "note: {names}: the restore has added the first ACL, so `acl.allow_everyone_if_no_acl_found` no longer applies, and readers need an ACL. \
-         `{ALL_PRINCIPALS}` keeps AlterConfigs until the restore ends"
-    )));
-    let kept = Vec::from_iter(
-        copies
-            .bare
-            .iter()
-            .map(|topic| topic_acl(topic, Permission::Allow, Operation::AlterConfigs, ALL_PRINCIPALS, WILDCARD)),
-    );
+    if !copies.bare.is_empty() {
+        let names = listed("topic", &Vec::from_iter(copies.bare.iter().map(String::as_str)));
+        observer.remark(&harmless(&format!(
+            "note: {names}: the restore has added the first ACL, so `acl.allow_everyone_if_no_acl_found` no longer applies, and readers need an ACL. \
+             `{ALL_PRINCIPALS}` keeps AlterConfigs until the restore ends"
+        )));
+    }
+    let keep = |topic: &String| topic_acl(topic, Permission::Allow, Operation::AlterConfigs, ALL_PRINCIPALS, WILDCARD);
+    let kept = Vec::from_iter(copies.bare.iter().map(keep));
     let kept = Vec::from_iter(&kept);
-    patiently(cluster, async || Ok(acls::create(cluster, &kept).await?)).await?;
+    create(cluster, &kept).await?;
     // A node may not know the new ACLs yet.
     let attempt = async || match open(cluster, topics).await {
         Err(Error::Cluster(error)) if error.is_denied() => Err(not_yet(&error.summary())),
         opened => opened,
     };
-    let opened = patiently(cluster, attempt).await;
+    let opened = async {
+        if !denials.is_empty() {
+            observer.remark(
+                "note: the restore lifts the denials of All and AlterConfigs on the copies to open them. If it ends before it \
+                 has added them again, add them yourself",
+            );
+            patiently(cluster, async || Ok(acls::delete(cluster, denials).await?)).await?;
+        }
+        patiently(cluster, attempt).await
+    };
+    let opened = opened.await;
     let removed = patiently(cluster, async || Ok(acls::delete(cluster, &kept).await?)).await;
     opened.and(removed)
 }
 
 async fn open(cluster: &Cluster, topics: &[Topic]) -> Result<(), Error> {
-    let changes: Vec<_> = topics.iter().map(|topic| (&*topic.name, vec![(RESTORE_CONFIG, None)])).collect();
-    configs::alter(cluster, configs::TOPIC, &changes).await
+    configs::alter(cluster, configs::TOPIC, &openings(topics)).await
+}
+
+fn openings(topics: &[Topic]) -> Vec<configs::Change<'_>> {
+    topics.iter().map(|topic| (&*topic.name, vec![(RESTORE_CONFIG, None)])).collect()
 }
 
 fn distinct<'a>(acls: impl Iterator<Item = &'a Acl>, field: fn(&Acl) -> &str) -> Vec<&'a str> {

@@ -41,7 +41,7 @@ pub(super) async fn check(
         }
         match &other {
             Some(other) if is_compared => {
-                (acls, contents.authenticates) = (saved_in(&other.contents), other.contents.authenticates)
+                (acls, contents.anonymous) = (saved_in(&other.contents), other.contents.anonymous)
             }
             None if is_compared => warn(format!("{source} has no ACLs to compare, so its topics may get more readers")),
             _ => {}

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use chronik_security::oauth::OidcClient;
 use chronik_security::tls::{ClientCertificates, TlsFiles};
+use chronik_state::backup::anonymous::Served;
 
 use super::Config;
 use super::security::ListenerConfig;
@@ -72,13 +73,25 @@ impl Config {
         http.anonymous.map_or_else(by_default, |is_anonymous| !is_anonymous)
     }
 
+    /// Returns the requests that a listener or the API takes without credentials.
+    pub fn anonymous_requests(&self) -> Served {
+        match (self.listeners().iter().all(ListenerConfig::authenticates), self.has_open_api()) {
+            (true, false) => Served::None,
+            (true, true) if self.security.http.read_only => Served::Reads,
+            _ => Served::All,
+        }
+    }
+
+    fn has_open_api(&self) -> bool {
+        self.security.http.api != Some(false) && !self.api_authenticates()
+    }
+
     /// Returns whether the HTTP port with this name serves anything but probes without credentials.
     pub(super) fn is_http_port_open(&self, name: &str, address: SocketAddr) -> bool {
-        let has_open_api = self.security.http.api != Some(false) && !self.api_authenticates();
         match name {
             "metrics" => !self.http_authenticates(address),
-            SCHEMA_REGISTRY_PORT | SEARCH_PORT => has_open_api,
-            _ => has_open_api || !self.http_authenticates(address),
+            SCHEMA_REGISTRY_PORT | SEARCH_PORT => self.has_open_api(),
+            _ => self.has_open_api() || !self.http_authenticates(address),
         }
     }
 

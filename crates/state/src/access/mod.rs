@@ -9,4 +9,4 @@ pub mod session;
 pub mod users;
 
 pub use groups::{ALL_GROUPS, GROUP_PREFIX, Groups};
-pub use principal::Principal;
+pub use principal::{ANONYMOUS, Principal};

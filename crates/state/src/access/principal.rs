@@ -9,7 +9,8 @@ use core::hash::{Hash, Hasher};
 use super::Groups;
 
 const PREFIX: &str = "User:";
-const ANONYMOUS: &str = "User:ANONYMOUS";
+/// The principal of the clients without a login.
+pub const ANONYMOUS: &str = "User:ANONYMOUS";
 
 /// A client's identity, written `User:NAME`. The default is `User:ANONYMOUS`.
 ///

@@ -6,7 +6,7 @@ mod tests;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use super::readers::{CopyAcls, Readers, admit_anonymous, further_writers};
+use super::readers::{CopyAcls, Readers, further_writers};
 use crate::access::acl::{Acl, Acls, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
 
 /// The way in which a node applies ACLs, from the weakest to the strictest.
@@ -158,11 +158,6 @@ impl Protection {
     /// Returns whether it enforces ACLs that every user may change.
     pub fn opens_cluster(&self) -> bool {
         self.mode == AclMode::Open && self.is_open(Resource::Cluster)
-    }
-
-    /// Returns whether a client without a login could read, change or delete a resource.
-    pub fn admits_anonymous(&self, resource: Resource<'_>) -> bool {
-        self.is_open(resource) || admit_anonymous(&self.acls, resource)
     }
 
     /// Returns whether every user may use a `group`, although `self` limited who uses it under its `old_name`.

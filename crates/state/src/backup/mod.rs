@@ -1,5 +1,6 @@
 //! The rules of backup and restore that could lose, repeat or reveal records (ADR 0039, 0077).
 
+pub mod anonymous;
 pub mod check;
 pub mod copy;
 pub mod deletion;

@@ -4,13 +4,10 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::access::GROUP_PREFIX;
 use crate::access::acl::{
     ALL_PRINCIPALS, Acl, Acls, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD,
 };
-
-/// The clients without a login. A denial of Read to them is the first ACL of a copy whose original has no readers to pass on.
-pub const ANONYMOUS: &str = "User:ANONYMOUS";
+use crate::access::{ANONYMOUS, GROUP_PREFIX};
 
 /// The ACLs that renamed topics need.
 #[derive(Debug, Default)]
@@ -21,7 +18,8 @@ pub struct CopyAcls {
     pub further_denials: BTreeSet<Acl>,
     /// The copies to which no ACL applies, although one applies to the old name.
     pub bare: Vec<String>,
-    /// Their further ACLs, so that `acl.allow_everyone_if_no_acl_found` does not open them.
+    /// Their further ACLs, so that `acl.allow_everyone_if_no_acl_found` does not open them. Without readers to pass on, that is
+    /// a denial for the clients without a login.
     pub first: BTreeSet<Acl>,
 }
 
@@ -69,9 +67,9 @@ impl CopyAcls {
         self.denials.iter().chain(&self.further_denials).chain(&self.first)
     }
 
-    /// Returns those that the restore adds before it opens the copies, and those that could forbid it to open them.
-    pub fn around_opening(&self) -> (Vec<&Acl>, Vec<&Acl>) {
-        self.all().partition(|acl| ![Operation::All, Operation::AlterConfigs].contains(&acl.operation))
+    /// Returns the denials that could forbid the user of the restore to open the copies.
+    pub fn against_opening(&self) -> Vec<&Acl> {
+        Vec::from_iter(self.all().filter(|acl| [Operation::All, Operation::AlterConfigs].contains(&acl.operation)))
     }
 }
 
@@ -97,20 +95,6 @@ pub(super) fn further_writers<'a>(old: &'a Acls, new: &'a Acls, old_name: &'a st
         |acl: &&Acl| acl.permission == Permission::Allow && matches!(acl.operation, Operation::Delete | Operation::All);
     let of_cluster = new.of_resource(Resource::Cluster).filter(deletes).filter(|acl| !old.contains(acl));
     operations.into_iter().flat_map(gained).chain(of_cluster).collect()
-}
-
-/// Returns whether the ACLs of a resource let a client without a login do more than describe it, from any one host.
-pub(super) fn admit_anonymous(acls: &Acls, resource: Resource<'_>) -> bool {
-    let own = || acls.of_resource(resource).filter(|acl| [ANONYMOUS, ALL_PRINCIPALS].contains(&acl.principal.as_str()));
-    let operations = [Operation::Read, Operation::Write, Operation::Delete, Operation::Alter, Operation::AlterConfigs];
-    operations.into_iter().any(|operation| {
-        let with = |permission| {
-            own()
-                .filter(move |acl| acl.permission == permission && [operation, Operation::All].contains(&acl.operation))
-        };
-        with(Permission::Allow)
-            .any(|allowed| with(Permission::Deny).all(|denied| denied.host != WILDCARD && denied.host != allowed.host))
-    })
 }
 
 impl<'a> Readers<'a> {

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use chronik_state::backup::anonymous::AnonymousAccess;
 use chronik_state::backup::exposure::AclMode;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -60,9 +61,9 @@ pub struct Contents {
     /// Versions before 0.19 ignore it.
     #[serde(default, with = "AclModeName", skip_serializing_if = "AclMode::is_unknown")]
     pub acl_mode: AclMode,
-    /// Each listener of the cluster, and its HTTP API, demanded a login or a certificate. Versions up to 0.20.5 ignore it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub authenticates: bool,
+    /// The access without a login. Versions up to 0.20.5 ignore it.
+    #[serde(default, with = "anonymous_fields", skip_serializing_if = "Option::is_none")]
+    pub anonymous: Option<AnonymousAccess>,
     pub quotas: Vec<Quota>,
     #[serde(default, skip_serializing_if = "ServerState::is_empty")]
     pub state: ServerState,
@@ -78,6 +79,29 @@ pub(super) enum AclModeName {
     Closed,
     #[serde(other)]
     Unknown,
+}
+
+/// A value of a later version counts as unknown.
+mod anonymous_fields {
+    use chronik_state::backup::anonymous::{AnonymousAccess, Served};
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Serialize, Deserialize)]
+    struct Fields {
+        requests: String,
+        is_super_user: bool,
+    }
+
+    pub(super) fn serialize<S: Serializer>(access: &Option<AnonymousAccess>, out: S) -> Result<S::Ok, S::Error> {
+        access
+            .map(|it| Fields { requests: it.served.name().to_owned(), is_super_user: it.is_super_user })
+            .serialize(out)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<Option<AnonymousAccess>, D::Error> {
+        let Fields { requests, is_super_user } = Fields::deserialize(input)?;
+        Ok(Served::parse(&requests).map(|served| AnonymousAccess { served, is_super_user }))
+    }
 }
 
 /// The metadata of links and tables. Versions before 0.14 ignore it.

@@ -2,66 +2,78 @@
 
 use chronik_operations::acls::known_acl;
 use chronik_state::access::acl::{Acl, Resource, ResourceType};
+use chronik_state::backup::anonymous::{AnonymousAccess, AnonymousChange, Served};
 use chronik_state::backup::exposure::{AclMode, Protection};
 use chronik_state::backup::readers::CopyAcls;
 use chronik_units::text::listed;
 
 use super::{CONSENT, Restore};
 use crate::error::Error;
+use crate::restore::exposure::saved_name;
 use crate::restore::last_state::{LastState, Standing};
 use crate::restore::maker::Maker;
 use crate::schemas::is_registry;
 
 impl Restore<'_> {
-    /// `User:*` has meant only users with a login in the saved cluster, at the point or in the end.
+    /// Compares with the strictest settings of the saved cluster, at the point or in the end.
     pub(super) fn check_anonymous(&self, last_states: &[LastState], copies: &CopyAcls) -> Result<(), Error> {
-        let is_stricter = |last: &LastState| last.standing == Standing::Own && last.contents.authenticates;
-        if !(self.contents.authenticates || last_states.iter().any(is_stricter))
-            || self.live.authenticates == Some(true)
-        {
-            return Ok(());
-        }
+        let later = last_states.iter().filter(|last| last.standing == Standing::Own).map(|last| &last.contents);
+        let saved = later.chain([self.contents]).filter_map(|contents| contents.anonymous);
+        let Some(before) = saved.reduce(AnonymousAccess::stricter) else { return Ok(()) };
         let Protection { acls, mode } = self.with_live(self.contents);
         let restored = Protection { acls: acls.with(copies.all().cloned()), mode };
-        let topics = self.contents.topics.iter().filter(|topic| !is_registry(topic)).map(|topic| topic.name.as_str());
-        let admits = |resource: Resource<'_>| self.live.trusts_anonymous || restored.admits_anonymous(resource);
-        let topics = Vec::from_iter(topics.filter(|topic| admits(Resource::Topic(topic))));
-        let groups = self.contents.groups.iter().map(|group| group.name.as_str());
-        let groups = Vec::from_iter(groups.filter(|group| admits(Resource::Group(group))));
-        // The restored ACLs also apply to names that nothing has yet.
-        let is_admitted = |acl: &Acl| match acl.resource_type {
-            ResourceType::Topic => admits(Resource::Topic(&acl.name)),
-            ResourceType::Group => admits(Resource::Group(&acl.name)),
-            ResourceType::TransactionalId => admits(Resource::TransactionalId(&acl.name)),
-            _ => false,
+        let reach_of =
+            |after| self.further_reach(&AnonymousChange { before, after, saved: self.saved, restored: &restored });
+        let Some((after, reach)) = self.live.anonymous.and_then(|after| Some((after, reach_of(after)?))) else {
+            // The own cluster has probably kept its super users.
+            let is_super_user = self.maker != Maker::ThisCluster || before.is_super_user;
+            let possible = self.live.hides_anonymous.then_some(AnonymousAccess { served: Served::All, is_super_user });
+            if let Some(reach) = possible.and_then(reach_of) {
+                self.warn(&format!(
+                    "a node here does not tell how it treats clients without a login, so unlike in the saved cluster they may be able to {reach}"
+                ));
+            }
+            return Ok(());
         };
-        let further = self.contents.acls.iter().filter_map(known_acl).find(is_admitted);
-        let reach = match () {
-            () if !topics.is_empty() => format!("read or change {}", listed("topic", &topics)),
-            () if admits(Resource::Cluster) => "change the cluster".to_owned(),
-            () if !groups.is_empty() => format!("use or delete {}", listed("group", &groups)),
-            () => match further {
-                Some(acl) => format!("use what the ACLs for {}:{} cover", acl.resource_type, acl.name),
-                None => return Ok(()),
-            },
-        };
-        let is_known = self.live.authenticates.is_some();
-        let here = if is_known {
-            "a listener or the HTTP API here does not"
-        } else {
-            "a node here does not tell whether it does"
-        };
-        let what = format!("the saved cluster demanded a login, and {here}, so clients without one could {reach}");
+        let (cause, fix) = cause_and_fix(before, after);
+        let what = format!("{cause}, so clients without a login could {reach}");
         let had_acls =
             self.last_mode >= AclMode::Open || last_states.iter().any(|last| last.contents.acl_mode >= AclMode::Open);
-        if !is_known || !had_acls || self.maker == Maker::ThisCluster || self.options.accepts_wider_access() {
+        if !had_acls || self.maker == Maker::ThisCluster || self.options.accepts_wider_access() {
             self.warn(&what);
             return Ok(());
         }
-        let fix = format!(
-            "have each listener and the HTTP API demand a login or a client certificate, and repeat the command\nor add {CONSENT}"
-        );
-        self.need_consent(&what, &fix)
+        self.need_consent(&what, &format!("{fix}, and repeat the command\nor add {CONSENT}"))
+    }
+
+    /// Returns the first thing that clients without a login gain, in words.
+    fn further_reach(&self, change: &AnonymousChange<'_>) -> Option<String> {
+        let topics = self.contents.topics.iter().filter(|topic| {
+            !is_registry(topic) && change.widens(Resource::Topic(saved_name(topic)), Resource::Topic(&topic.name))
+        });
+        let topics = Vec::from_iter(topics.map(|topic| topic.name.as_str()));
+        let groups = self.contents.groups.iter().map(|group| group.name.as_str()).filter(|group| {
+            let original = group.strip_prefix(self.options.prefix_of_groups()).unwrap_or(group);
+            change.widens(Resource::Group(original), Resource::Group(group))
+        });
+        let groups = Vec::from_iter(groups);
+        // The restored ACLs also apply to names that nothing has yet.
+        let widens = |resource: Resource<'_>| change.widens(resource, resource);
+        let is_widened = |acl: &Acl| match acl.resource_type {
+            ResourceType::Topic => widens(Resource::Topic(&acl.name)),
+            ResourceType::Group => widens(Resource::Group(&acl.name)),
+            ResourceType::TransactionalId => widens(Resource::TransactionalId(&acl.name)),
+            _ => false,
+        };
+        Some(match () {
+            () if !topics.is_empty() => format!("read or change {}", listed("topic", &topics)),
+            () if widens(Resource::Cluster) => "change the cluster".to_owned(),
+            () if !groups.is_empty() => format!("use or delete {}", listed("group", &groups)),
+            () => {
+                let acl = self.contents.acls.iter().filter_map(known_acl).find(is_widened)?;
+                format!("use what the ACLs for {}:{} cover", acl.resource_type, acl.name)
+            }
+        })
     }
 
     pub(super) fn name_silent_nodes(&self) {
@@ -74,5 +86,21 @@ impl Restore<'_> {
                 listed("node", &Vec::from_iter(ids.iter().map(String::as_str)))
             ));
         }
+    }
+}
+
+fn cause_and_fix(before: AnonymousAccess, after: AnonymousAccess) -> (&'static str, &'static str) {
+    match before.served {
+        served if served >= after.served => {
+            ("only this cluster has the super user `User:ANONYMOUS`", "remove it from `acl.super_users` on all nodes")
+        }
+        Served::Reads => (
+            "the saved cluster demanded a login for each change, and a listener or the HTTP API here does not",
+            "have each listener demand a login or a client certificate, set `http.read_only`",
+        ),
+        _ => (
+            "the saved cluster demanded a login, and a listener or the HTTP API here does not",
+            "have each listener and the HTTP API demand a login or a client certificate",
+        ),
     }
 }

@@ -193,8 +193,8 @@ fn a_copy_gets_the_denials_of_all_operations() {
     let live = protection(AclMode::Closed, &[&write("p+"), &delete("*"), &all("pay")]).acls;
     let mut copies = CopyAcls::default();
     copies.add(&live, &live, "pay", "copy");
-    let (before, after) = copies.around_opening();
-    assert_eq!((before, after), (vec![&read(Deny, "User:eve", "copy"), &write("copy")], vec![&all("copy")]));
+    assert_eq!(Vec::from_iter(copies.all()), [&read(Deny, "User:eve", "copy"), &all("copy"), &write("copy")]);
+    assert_eq!(copies.against_opening(), [&all("copy")]);
 }
 
 #[test]
@@ -203,17 +203,4 @@ fn a_further_writer_of_a_copy_is_named() {
     let live = protection(AclMode::Closed, &[&writer]);
     let copy = RestoredTopic { name: "old.pay", namesake: Namesake::Original, ..PAY };
     assert_eq!(causes(&live, &live, copy), [(Cause::FurtherWriters, false)]);
-}
-
-#[test]
-fn an_acl_for_all_users_admits_clients_without_a_login() {
-    let (public, denial) = (read(Allow, "User:*", "p+"), read(Deny, "User:ANONYMOUS", "*"));
-    let admits = |mode, acls: &[&Acl]| protection(mode, acls).admits_anonymous(Resource::Topic("pay"));
-    assert!(admits(AclMode::Closed, &[&public]));
-    assert!(admits(AclMode::Closed, &[&Acl { operation: Operation::All, ..public.clone() }, &denial]));
-    assert!(admits(AclMode::Open, &[]) && admits(AclMode::LogOnly, &[&denial]));
-    assert!(admits(AclMode::Closed, &[&Acl { operation: Operation::Delete, ..public.clone() }]));
-    assert!(!admits(AclMode::Closed, &[&Acl { operation: Operation::Describe, ..public.clone() }]));
-    assert!(!admits(AclMode::Closed, &[&public, &denial]));
-    assert!(!admits(AclMode::Open, &[&read(Allow, "User:ann", "pay")]));
 }

@@ -113,7 +113,7 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     dynamic_6("background.threads", Int, "10", AtLeast(1), NO_THREAD_POOLS),
     unset("broker.id", Int, AtLeast(0), "ID of the node. Former name of node.id."),
     unset("broker.rack", String, Any, "Rack or zone of the node. Replicas of a partition are distributed over racks."),
-    unset("chronik.authenticates", Boolean, Any, "Whether each listener of the node, and its HTTP API, demands a login or a client certificate."),
+    unset("chronik.anonymous.requests", String, Any, "Requests that a listener or the HTTP API of the node takes without a login or a client certificate: none, reads or all."),
     topic("chronik.commit", String, "in-sync", OneOf(COMMIT_KINDS)),
     unset("chronik.program", String, Any, "Version of the program that the node runs."),
     topic("chronik.sync", String, "commit", OneOf(SYNC_POLICIES)),
