@@ -280,14 +280,14 @@ impl Evolver<'_> {
         };
         // The values of a struct that becomes a union, or back, go to other members.
         (depth > 1 && !members.may_fill(origin))
-            || (depth == 1 && self.reshapes_json(column, field, members))
+            || (depth == 1
+                && (self.reshapes_json(column, field, members) || self.crosses_union(column, field, members)))
             || scope.may_continue(field, origin)
             || (members.struct_name.is_none() && may_succeed(field, column, origin))
             || may_be_renamed()
     }
 
     /// Returns whether a JSON Schema has changed the whole value between an object with properties, a union, and anything else.
-    /// The records and unions of Avro in one topic are different events.
     fn reshapes_json(&self, column: &Column, field: &Field, members: Members<'_>) -> bool {
         let origin = &self.origins[&column.id];
         let is_whole = |name: &str, is_open: bool| name == self.source.only_column && is_open;
@@ -299,6 +299,17 @@ impl Evolver<'_> {
             Some(_) => false,
         };
         has_changed && self.source.schema_id > 0 && origin.is_of_json_schema()
+    }
+
+    /// Returns whether a field of the whole record is also one of a branch, where other values are a union of records.
+    fn crosses_union(&self, column: &Column, field: &Field, members: Members<'_>) -> bool {
+        let origin = &self.origins[&column.id];
+        let has_name = |member: &Column| self.origins.get(&member.id).is_some_and(|it| it.name == field.name);
+        match (members.struct_name, &field.kind, &column.kind) {
+            (Some(_), _, ColumnType::Struct(of_branch)) => origin.is_branch && of_branch.iter().any(has_name),
+            (None, Type::Struct(branch), _) => !members.may_fill(origin) && branch.position(&origin.name).is_some(),
+            _ => false,
+        }
     }
 
     /// Returns the indexes of the columns that have an origin, and that no member has `found`.

@@ -934,3 +934,20 @@ fn a_rebuild_leaves_a_name_to_its_property_whatever_its_type() {
     let rows = rebuilt(&split, &[json!({"p": 1}), json!({"p": "x"})], added, r#"{"p_string":"other"}"#);
     assert_eq!(rows, json!([{"p_string_2": "other"}]));
 }
+
+#[test]
+fn a_record_that_joins_a_union_of_events_is_reported() {
+    let record = |name: &str, field: &str| avro(&format!("{field}: 'int'")).replace("'R'", &format!("'shop.{name}'"));
+    let union = format!("[{},{}]", record("Order", "n"), record("Refund", "cents"));
+    for (plain, splits) in [(record("Order", "n"), 1), (record("Visit", "pages"), 0)] {
+        for order in [[1, 2], [2, 1]] {
+            let mut table = Table::of(Format::Avro, &[&plain, &union]);
+            for id in order {
+                // The first branch, and the number 1.
+                table.send_bytes([&[0, 0, 0, 0, id][..], if id == 1 { &[2] } else { &[0, 2] }].concat());
+                table.commit();
+            }
+            assert_eq!(table.writer.mapping().split_columns(), splits, "{plain}, {order:?}");
+        }
+    }
+}
