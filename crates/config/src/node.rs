@@ -74,6 +74,7 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         stops_on_hangup: false,
         is_disk_replaced: false,
         backup: crate::store::continuous_backup(settings, problems),
+        backup_directory: crate::store::backup_directory(settings),
         tier: crate::store::of_node(settings, problems),
         metrics: MetricsConfig {
             detail: match settings.text(&schema::METRICS_DETAIL) {

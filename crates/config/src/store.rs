@@ -116,6 +116,12 @@ pub(crate) fn backup_location(settings: &Settings, problems: &mut Vec<Problem>) 
     location_of(settings, &backup::URL, problems)
 }
 
+/// [`continuous_backup`] reports a malformed URL.
+pub(crate) fn backup_directory(settings: &Settings) -> Option<PathBuf> {
+    let Location::Directory(path) = backup_location(settings, &mut Vec::new())? else { return None };
+    Some(path)
+}
+
 fn location_of(settings: &Settings, key: &Key, problems: &mut Vec<Problem>) -> Option<Location> {
     let entry = settings.entry(key);
     let refuse = |why: &str| {

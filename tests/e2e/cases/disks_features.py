@@ -216,6 +216,21 @@ def empty_disk_follows_symbolic_links(cx):
         assert named in ended.error, ended
 
 
+@case(fresh=True, only_chronik=True)
+def empty_disk_names_a_linked_replica_and_the_store_of_backups(cx):
+    node = cx.new_broker("node")
+    _, _, (first, second) = start_with_records(cx, node, "data", "second")
+    node.stop()
+    linked = next(first.glob("topics/*/*"))
+    linked.symlink_to(linked.rename(second / "linked"))
+    (second / "backups").mkdir()
+    node.tables["backup"] = {"url": (second / "backups").as_uri()}
+    node.start()
+    ended = commands.run(cx, "cluster", "empty-disk", "--node", 1, second, code=8)
+    for named in f"the target of the link {linked}", f"the backups in {second}/backups":
+        assert named in ended.error, ended
+
+
 @breadth
 @case(fresh=True, only_chronik=True, timeout_s=400)
 def a_transaction_whose_coordinator_has_lost_its_disk_is_aborted_by_command(cx):

@@ -93,6 +93,8 @@ pub struct Config {
     pub tier: TierConfig,
     /// None without a continuous backup.
     pub backup: Option<backup::BackupConfig>,
+    /// The directory that `backup.url` names, also without a continuous backup.
+    pub backup_directory: Option<PathBuf>,
     /// The Iceberg tables of topics.
     pub tables: tables::TablesConfig,
     /// The detail and size of `/metrics`.
@@ -449,6 +451,7 @@ impl Default for Config {
             stops_on_hangup: false,
             tier: TierConfig::default(),
             backup: None,
+            backup_directory: None,
             tables: tables::TablesConfig::default(),
             metrics: MetricsConfig { detail: Detail::Partition, exporter_names: false, series_max: 50_000 },
             schema_registry: SchemaRegistryConfig { is_enabled: true, compatibility: "BACKWARD".to_owned() },

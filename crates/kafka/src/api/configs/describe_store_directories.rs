@@ -1,6 +1,7 @@
 //! The metadata, write-ahead log and stores on the disks of `data_dirs`, for `cluster empty-disk`: broker configs that are returned only by name.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +20,8 @@ const NAME: &str = "chronik.store.directories";
 const NEIGHBOURS: &str = "chronik.neighbour.directories";
 /// A network file system may hang.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// For one pair of directories.
+const LINKS_NAMED_MAX: usize = 8;
 
 /// The value is null if the disks do not answer.
 pub(super) async fn config(
@@ -55,13 +58,11 @@ fn places_of_tables(image: &Image) -> Vec<String> {
 /// A node with all its directories on one file system cannot give that up, so only the stores within a further directory count
 /// there. It blocks.
 fn lines(config: &Config, places: &[String]) -> String {
+    let journal = config.backup.as_ref().filter(|backup| backup.is_continuous).map(|backup| &backup.store);
     let stores = [
         ("tiered storage", config.tier.store.as_ref()),
         ("the tables", config.tables.store.as_ref()),
-        (
-            "the continuous backup",
-            config.backup.as_ref().filter(|backup| backup.is_continuous).map(|backup| &backup.store),
-        ),
+        ("the continuous backup", journal),
     ];
     // Every path begins with the empty one, so this gives the directory of each store that has one.
     let anywhere = Path::new("");
@@ -70,6 +71,8 @@ fn lines(config: &Config, places: &[String]) -> String {
             .into_iter()
             .filter_map(|(name, store)| Some((name, store?.depends_on(anywhere, anywhere)?.to_path_buf()))),
     );
+    let scheduled = config.backup_directory.clone().filter(|root| journal.is_none() && root.exists());
+    roots.extend(scheduled.map(|root| ("the backups", root)));
     let present = config.tables.store.as_ref().and_then(|store| store.depends_on(anywhere, anywhere));
     let former = places.iter().filter_map(|url| TablesConfig::place_on_disk(url, anywhere, anywhere));
     let former = former.filter(|root| Some(root.as_path()) != present && root.exists());
@@ -82,6 +85,7 @@ fn lines(config: &Config, places: &[String]) -> String {
         let mut named = roots.iter().map(|(_, root)| root).chain(&config.data_dirs).chain([&wal_dir]);
         !named.any(|path| path.starts_with(link))
     });
+    let further = Vec::from_iter(config.data_dirs.iter().filter(|it| **it != data_dir).map(|it| (it, links_in(it))));
     for directory in &directories(config) {
         let disk = device(directory);
         let is_elsewhere = |other: &PathBuf| disk.is_some() && device(other).is_some_and(|id| Some(id) != disk);
@@ -105,16 +109,17 @@ fn lines(config: &Config, places: &[String]) -> String {
                 note(&format!("{name} in"), root);
             }
         }
-        for link in &links {
-            if !has_metadata && stays(link) {
-                note("the target of the link", link);
-            }
-        }
-        for other in &config.data_dirs {
-            if other != directory && *other != data_dir && leads_into(other, directory) {
+        let of_data_dir = links.iter().filter(|link| !has_metadata && stays(link));
+        of_data_dir.take(LINKS_NAMED_MAX).for_each(|link| note("the target of the link", link));
+        for &(other, ref links) in &further {
+            if other != directory && leads_into(other, directory) {
                 note("the directory", other);
-            } else if other != directory && *other != data_dir && !stays(other) {
-                links_in(other).iter().filter(|link| stays(link)).for_each(|link| note("the target of the link", link));
+            } else if other != directory && !stays(other) {
+                links
+                    .iter()
+                    .filter(|link| stays(link))
+                    .take(LINKS_NAMED_MAX)
+                    .for_each(|link| note("the target of the link", link));
             }
         }
     }
@@ -147,15 +152,21 @@ fn leads_into(path: &Path, directory: &Path) -> bool {
     path.ancestors().any(|part| part.canonicalize().is_ok_and(|part| part.starts_with(&real)))
 }
 
-/// Returns the symbolic links directly in a directory and in its `topics`. It blocks.
+/// Returns the symbolic links and mount points directly in a directory, and among its topics, replicas and their files. It blocks.
 fn links_in(directory: &Path) -> Vec<PathBuf> {
-    let list =
-        |parent: PathBuf| RealDisk.list(&parent).unwrap_or_default().into_iter().map(move |name| parent.join(name));
-    [directory.to_owned(), directory.join("topics")]
-        .into_iter()
-        .flat_map(list)
-        .filter(|path| path.is_symlink())
-        .collect()
+    // Each with the levels of directories below it.
+    let (mut links, mut parents) = (Vec::new(), vec![(directory.to_owned(), 0), (directory.join("topics"), 2)]);
+    while let Some((parent, levels)) = parents.pop() {
+        let disk = parent.metadata().ok().map(|found| found.dev());
+        for entry in parent.read_dir().into_iter().flatten().flatten() {
+            let Some(kind) = entry.file_type().ok().filter(|kind| !kind.is_file()) else { continue };
+            let is_elsewhere = kind.is_symlink() || entry.metadata().is_ok_and(|found| Some(found.dev()) != disk);
+            links.extend(is_elsewhere.then(|| entry.path()));
+            parents.extend((levels > 0).then(|| (entry.path(), levels - 1)));
+        }
+    }
+    links.sort();
+    links
 }
 
 /// Returns the ID of the file system of a path. It blocks.
