@@ -9,6 +9,7 @@ use chronik_units::time::now_ms;
 
 use crate::catalogue::{Catalogue, no_backup, unfinished_topic};
 use crate::chain::{Chain, is_damage};
+use crate::divergence::{diverged, ends_of};
 use crate::error::Error;
 use crate::lease::with_lease;
 use crate::progress::Observer;
@@ -58,6 +59,7 @@ pub async fn expired(
     spare_sources(&summaries, &mut expired, observer);
     if !expired.is_empty() {
         spare_last_whole(repository, &summaries, &mut expired, observer).await?;
+        Box::pin(spare_diverged(repository, &summaries, &mut expired, observer)).await?;
     }
     Ok(expired.into_iter().map(|index| summaries[index].id.clone()).collect())
 }
@@ -101,6 +103,42 @@ async fn spare_last_whole(
                 "warning: backup {} lacks chunks or has damaged ones, so it replaces no whole one. Check it with `backup verify`",
                 summary.id
             )));
+        }
+    }
+    Ok(())
+}
+
+/// Takes the newest backup of each further history of a series out of the `expired` indexes. A later one lacks some of its records.
+async fn spare_diverged(
+    repository: &Repository,
+    summaries: &[Summary],
+    expired: &mut BTreeSet<usize>,
+    observer: &dyn Observer,
+) -> Result<(), Error> {
+    // A damaged manifest has no records to lose.
+    let topics_of = async |index: usize| match repository.manifest(&summaries[index].id).await {
+        Err(error) if is_damage(&error) => Ok(Vec::new()),
+        read => read.map(|manifest| manifest.contents.topics),
+    };
+    for series in BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series())) {
+        let members = (0..summaries.len()).filter(|index| summaries[*index].series() == series);
+        let (old, kept): (Vec<_>, Vec<_>) = members.partition(|index| expired.contains(index));
+        let (mut later, mut unproven) = (kept.last().copied(), Vec::new());
+        for index in old {
+            unproven.push((index, ends_of(&topics_of(index).await?)));
+        }
+        while let Some(index) = later.filter(|_| !unproven.is_empty()) {
+            let ends = Vec::from_iter(unproven.iter().map(|(_, ends)| ends));
+            let found = diverged(&topics_of(index).await?, &ends, repository).await?;
+            unproven = (0..).zip(unproven).filter(|(position, _)| found.contains(position)).map(|(_, it)| it).collect();
+            later = unproven.pop().map(|(spared, _)| spared);
+            if let Some(spared) = later.filter(|spared| expired.remove(spared)) {
+                observer.remark(&harmless(&format!(
+                    "warning: backup {0} stays, because it has records that backup {1} lacks: the cluster has lost them, or a copy \
+                     of its disk has made one of the two. To give them up, run `backup delete {0}`",
+                    summaries[spared].id, summaries[index].id
+                )));
+            }
         }
     }
     Ok(())

@@ -48,6 +48,8 @@ pub enum Error {
     ConfigRefused(OperationError),
     #[error("topic `{0}` exists")]
     TopicExists(String),
+    #[error("topic `{0}` was opened or replaced during this restore, by another run or by hand")]
+    OpenedMeanwhile(String),
     #[error("topic `{topic}` belongs to another unfinished restore")]
     OtherRestore { topic: String, restore: String },
     #[error(

@@ -22,6 +22,7 @@ mod configs;
 pub mod create;
 pub mod delete;
 pub mod dispute;
+mod divergence;
 mod error;
 pub mod follow;
 mod gains;

@@ -35,8 +35,8 @@ class Backups:
         """Returns the JSON of a command."""
         return json.loads(self.run(*arguments, "-o", "json", code=code).out)
 
-    def start(self, command, *arguments):
-        process = subprocess.Popen([os.environ["E2E_SERVER"], *self._arguments(command, arguments)])
+    def start(self, command, *arguments, **streams):
+        process = subprocess.Popen([os.environ["E2E_SERVER"], *self._arguments(command, arguments)], **streams)
         return self.cx.own(OwnProcess(process)).process
 
     def start_held(self, method, *arguments):

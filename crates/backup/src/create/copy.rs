@@ -46,6 +46,8 @@ pub(super) struct PartitionCopy<'a> {
     pub(super) estimated_bytes: u64,
     /// A tombstone or a marker may have expired between two fetches.
     pub(super) may_lack_tombstones: bool,
+    /// The log lacks records of the earlier backup that neither retention nor compaction has removed.
+    pub(super) has_lost_records: bool,
     /// The plan has not compared so many of the first chunks with the log.
     pub(super) uncompared: usize,
     /// The time of the first fetch of a copy that reuses no chunk.
@@ -71,9 +73,9 @@ impl<'a> PartitionCopy<'a> {
     ) -> Result<Self, Error> {
         let Partition { start_offset, end_offset, .. } = source.topic.partitions[source.index as usize];
         let sample = identity::sample(source).await?;
-        let saved = earlier.and_then(|topic| topic.partitions.get(source.index as usize)).into_iter();
-        let stored: Vec<_> =
-            saved.flat_map(|saved| &saved.chunks).filter(|chunk| destination.has(source, chunk)).cloned().collect();
+        let saved = earlier.and_then(|topic| topic.partitions.get(source.index as usize));
+        let saved = saved.map_or(&[][..], |saved| &saved.chunks);
+        let stored: Vec<_> = saved.iter().filter(|chunk| destination.has(source, chunk)).cloned().collect();
         let ranges: Vec<_> = stored.iter().map(|chunk| chunk.start_offset..chunk.end_offset).collect();
         let is_compacted = source.topic.is_compacted() || earlier.is_some_and(Topic::is_compacted);
         let mut chunks = stored[reusable_chunks(&ranges, &(start_offset..end_offset), is_compacted)].to_vec();
@@ -97,6 +99,14 @@ impl<'a> PartitionCopy<'a> {
         }
         destination.keep_intact(source, &mut chunks).await?;
         let uncompared = Box::pin(destination.keep_equal(source, &mut chunks, compared_bytes)).await?;
+        let mut further = earlier.iter().flat_map(|topic| topic.partitions.iter().skip(source.topic.partitions.len()));
+        let has_lost_records = match saved.last().filter(|last| chunks.last() != Some(last)) {
+            // A topic without an ID may have been created again.
+            _ if source.naming == Naming::NameOnly => false,
+            _ if further.any(|partition| !partition.chunks.is_empty()) => true,
+            Some(last) => source.has_lost(last.last_batch, is_compacted).await?,
+            None => false,
+        };
         let next_offset = chunks.last().map_or(start_offset, |last| last.end_offset);
         let estimated_bytes = source.estimate_bytes(next_offset..end_offset, destination.samples).await?;
         let unread_bytes = if destination.compares_all { size_of_chunks(&chunks[..uncompared]) } else { 0 };
@@ -107,6 +117,7 @@ impl<'a> PartitionCopy<'a> {
             partition: Partition { start_offset, end_offset, chunks },
             estimated_bytes,
             may_lack_tombstones: false,
+            has_lost_records,
             uncompared,
             began_ms: None,
             sample,

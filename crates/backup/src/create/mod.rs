@@ -1,6 +1,7 @@
 //! Creates a backup: fixes its point, copies the new records of each partition, and writes the manifest.
 
 mod copy;
+mod earlier;
 mod identity;
 mod point;
 mod source;
@@ -13,12 +14,10 @@ use chronik_client::{ApiKey, Cluster, To};
 use chronik_operations::backup_query;
 use chronik_operations::old_kafka::{FETCH_BY_ID, serves};
 use chronik_state::link::derived_id;
-use chronik_tier::backup::{BackupError, CHUNK_BYTES, Inventory, Manifest, Partition, Purpose, Repository, Topic};
-use chronik_units::text::harmless;
+use chronik_tier::backup::{CHUNK_BYTES, Inventory, Manifest, Partition, Purpose, Repository, Topic};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::budget::Budget;
-use super::catalogue::Catalogue;
 use super::lease::with_lease;
 use super::options::CreateOptions;
 use super::progress::{Observer, Progress};
@@ -26,6 +25,7 @@ use super::schemas::is_registry;
 use crate::error::Error;
 use crate::point::{Point, parse_id};
 use copy::{Destination, PartitionCopy};
+use earlier::Earlier;
 use source::{Naming, Source};
 
 pub(crate) use point::is_read_only_follower;
@@ -78,8 +78,8 @@ async fn create(
     let (mut manifest, exact) = point::take(options, cluster, observer).await?;
     let exact = exact.filter(|_| may_repeat);
     let (earlier, inventory) = match options.full {
-        true => (BTreeMap::new(), Inventory::new()),
-        false => (earlier_topics(repository, &manifest, observer).await?, repository.inventory().await?),
+        true => (Earlier::default(), Inventory::new()),
+        false => (Earlier::load(repository, &manifest.summary, observer).await?, repository.inventory().await?),
     };
     let budget = Budget::new(repository, &options.transfer);
     let (topics, parallel) = (manifest.contents.topics.clone(), budget.parallel);
@@ -109,7 +109,7 @@ async fn create(
         (0..topic.partitions.len() as i32).map(move |index| Source { cluster, topic, index, naming })
     });
     let plans = stream::iter(sources).map(|source| {
-        source.unless_deleted(Box::pin(PartitionCopy::plan(source, earlier.get(&source.topic.id), &destination)))
+        source.unless_deleted(Box::pin(PartitionCopy::plan(source, earlier.topic(&source.topic.id), &destination)))
     });
     let copies: Vec<Option<PartitionCopy>> = plans.buffer_unordered(parallel).try_collect().await?;
     let planned = copies.iter().flatten().map(|copy| copy.source);
@@ -139,6 +139,8 @@ async fn create(
     }
     let checks = stream::iter(copied).map(|copy| Box::pin(PartitionCopy::confirm(copy)));
     let confirmed: Vec<Option<PartitionCopy>> = checks.buffer_unordered(parallel).try_collect().await?;
+    let lost = confirmed.iter().flatten().filter(|copy| copy.has_lost_records).map(|copy| copy.source.topic);
+    earlier.warn_of_lost(lost, observer);
     complete(&mut manifest, confirmed.into_iter().flatten().collect(), observer);
     Box::pin(tombstones::check(&mut manifest, &missed, compacted_for, cluster, observer)).await;
     repository.commit(&manifest).await?;
@@ -182,32 +184,6 @@ fn reused_bytes(manifest: &Manifest, inventory: &Inventory) -> u64 {
         .iter()
         .flat_map(|topic| topic.chunks().map(|(index, chunk)| (chunk.key(&topic.id, index), chunk.size_bytes)));
     chunks.filter(|(key, bytes)| inventory.get(key) == Some(bytes)).map(|(_, bytes)| bytes).sum()
-}
-
-/// Returns the newest saved state of each topic by its ID. A topic that was deleted and created again has another ID, or
-/// other batches.
-async fn earlier_topics(
-    repository: &Repository,
-    new: &Manifest,
-    observer: &dyn Observer,
-) -> Result<BTreeMap<String, Topic>, Error> {
-    let mut summaries = Catalogue::load(repository).await?.summaries;
-    // A backup from a clock that was ahead is not the newest.
-    summaries.sort_by_key(|summary| summary.point_ms <= new.summary.point_ms);
-    let (mut topics, mut seen) = (BTreeMap::new(), BTreeSet::new());
-    let own = summaries.iter().rev().filter(|summary| summary.cluster_id == new.summary.cluster_id);
-    for summary in own.filter(|summary| seen.insert(&summary.selection)) {
-        match repository.manifest(&summary.id).await {
-            Ok(manifest) => manifest
-                .contents
-                .topics
-                .into_iter()
-                .for_each(|topic| _ = topics.entry(topic.id.clone()).or_insert(topic)),
-            Err(BackupError::Store(error)) => return Err(error.into()),
-            Err(error) => observer.remark(&harmless(&format!("warning: {error}"))),
-        }
-    }
-    Ok(topics)
 }
 
 /// Enters the copied partitions, and drops the topics that were deleted meanwhile.

@@ -11,7 +11,7 @@ use chronik_log::batch::batches;
 use chronik_operations::old_kafka::{FETCH_BY_ID, FETCH_BY_NAME};
 use chronik_operations::{ErrorKind, backup_query, refusal};
 use chronik_state::partition::compaction::Expiry;
-use chronik_tier::backup::{Chunk, ChunkWriter, LastBatch, Topic};
+use chronik_tier::backup::{Chunk, ChunkWriter, LastBatch, Partition, Topic};
 use futures_util::future::LocalBoxFuture;
 
 use crate::error::Error;
@@ -114,6 +114,18 @@ impl Source<'_> {
         }
     }
 
+    /// Returns whether the log ends before a saved batch, or has other records in its place.
+    pub(super) async fn has_lost(self, saved: LastBatch, is_compacted: bool) -> Result<bool, Error> {
+        let Partition { start_offset, end_offset, .. } = self.topic.partitions[self.index as usize];
+        // Another backup may have ended after the point of this one.
+        if saved.last_offset >= end_offset && saved.last_offset >= self.offset(OffsetQuery::LATEST).await? {
+            return Ok(true);
+        }
+        let fetched = if saved.last_offset < start_offset { None } else { self.fetch(saved.last_offset, 1).await? };
+        let found = fetched.as_ref().and_then(|fetched| batches(&fetched.records).next()?.ok());
+        Ok(found.is_some_and(|found| saved.is_replaced_by(&found, is_compacted)))
+    }
+
     /// Returns the chunk that a copy of these offsets would begin with, or `None` if the log no longer has them.
     pub(super) async fn read_chunk(
         self,
@@ -164,7 +176,11 @@ impl Source<'_> {
     }
 
     pub(super) async fn start_offset(self) -> Result<i64, Error> {
-        let wanted = [((self.topic.name.clone(), self.index), OffsetQuery::EARLIEST)];
+        self.offset(OffsetQuery::EARLIEST).await
+    }
+
+    async fn offset(self, query: OffsetQuery) -> Result<i64, Error> {
+        let wanted = [((self.topic.name.clone(), self.index), query)];
         let listed = self.cluster.offsets(wanted.into()).await.into_values().next().transpose()?;
         Ok(listed.and_then(|listed| listed.offset).unwrap_or_default())
     }

@@ -43,6 +43,8 @@ mod topics;
 mod warnings;
 mod wider_access;
 
+use std::time::Duration;
+
 use chronik_client::Cluster;
 use chronik_operations::configs::{BROKER, TEAM};
 use chronik_state::backup::exposure::AclMode;
@@ -61,6 +63,9 @@ use crate::progress::Observer;
 use crate::protection::{Live, saved_in};
 
 pub use state::mark_restored;
+
+/// For the search for the cause of a failed copy, when the cluster may be gone.
+const LAST_LOOK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The result of [`run`].
 pub struct Restored {
@@ -186,11 +191,25 @@ pub async fn run(
         Box::pin(foreign_ids.hold_tables(cluster)).await?;
         let budget = Budget::new(repository, &options.transfer);
         let filled = (contents.topics.as_slice(), created.as_slice());
-        let ages = records::restore(cluster, repository, filled, &tail, &foreign_ids, &budget, observer).await?;
+        let ages = match records::restore(cluster, repository, filled, &tail, &foreign_ids, &budget, observer).await {
+            // An open topic refuses the saved batches.
+            Err(error @ Error::Cluster(_)) => {
+                let brief = cluster.with_total_timeout(LAST_LOOK_TIMEOUT);
+                let opened = Box::pin(topics::opened_meanwhile(&brief, &contents.topics)).await.ok().flatten();
+                return Err(opened.map_or(error, Error::OpenedMeanwhile));
+            }
+            copied => copied?,
+        };
         let found = Vec::from_iter(others.into_iter().filter(|topic| ages.expiring.contains(&topic.id)));
         retention::warn_after_copy(&found, "retention.ms", observer);
         let found = Box::pin(retention::found_oversized(cluster, &contents.topics, &ages)).await?;
         retention::warn_of_size(found, observer);
+        // The groups of an open topic may have gone on.
+        if let Some(name) =
+            patiently(cluster, async || topics::opened_meanwhile(cluster, &contents.topics).await).await?
+        {
+            return Err(Error::OpenedMeanwhile(name));
+        }
         let mut lacks = groups::restore(cluster, &contents.groups, options.is_whole()).await?;
         if retention::reports_expiry(options, options.until_ms.is_some()) {
             let until_ms = options.until_ms.filter(|_| tail.adoption_number.is_none());
@@ -215,7 +234,10 @@ pub async fn run(
         lacks.extend(Box::pin(readers::deny_and_open(cluster, &copies, &contents.topics, observer)).await?);
         Ok(lacks)
     };
-    let lacks = until_interrupted(Box::pin(work), observer).await.inspect_err(|_| {
+    let lacks = until_interrupted(Box::pin(work), observer).await.inspect_err(|error| {
+        if matches!(error, Error::OpenedMeanwhile(_)) {
+            return readers::warn_of_missing(&copies, observer);
+        }
         // Only the label of a journal's point remembers a relative time.
         let until = options.until_ms.filter(|_| tail.adoption_number.is_none());
         let until = until.map(|time_ms| format!(" with --until {}", rfc3339(time_ms))).unwrap_or_default();

@@ -17,6 +17,7 @@ use super::retention::expires_soon;
 use super::tail::{self, Tail};
 use crate::catalogue::{Catalogue, id_at};
 use crate::chain::Chain;
+use crate::divergence::{Ends, diverged, ends_of};
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::point::{LogKey, parse_id};
@@ -25,6 +26,8 @@ use crate::schemas::is_registry;
 
 /// Each costs the download of a manifest.
 const EARLIER_BACKUPS_MAX: usize = 8;
+const DIVERGED: &str =
+    "have different records: the cluster has lost some, or a copy of its disk has written one of them";
 const OR_JOURNAL: &str = "(if the store has a journal, an --until before that change may have more)";
 
 /// Every backup of an idle cluster is newer than its journal, so one replaces the journal only if it has all that is wanted.
@@ -62,7 +65,15 @@ pub(super) async fn replaces_journal(
         if !Patterns::new(&options.transfer.topics).choose(names, |_| false).without_match.is_empty() {
             continue;
         }
-        match point.as_ref().map_or(Order::Unknown, |(point, tail)| order(point, tail, &backup)) {
+        let order = match &point {
+            Some((point, tail)) if is_later => order_by_records(point, tail, &backup, repository).await?,
+            Some((point, tail)) => order(point, tail, &backup),
+            None => Order::Unknown,
+        };
+        match order {
+            Order::Diverged => {
+                return Err(ask(format!("the journal, which ends at {end}, and backup {id} {DIVERGED}")));
+            }
             // A clock was slow, or the cluster has lost records since.
             Order::Backup if !is_later => {
                 return Err(ask(format!(
@@ -99,8 +110,23 @@ pub(super) async fn check_start(
         read => read?,
     };
     let has_more = !longer_topics(&backup, point).is_empty();
-    match order(point, tail, &backup) {
+    let order = if ahead_ms > 0 {
+        order_by_records(point, tail, &backup, repository).await?
+    } else {
+        order(point, tail, &backup)
+    };
+    match order {
         Order::Journal => {}
+        Order::Diverged if ahead_ms > CHOICE_MS => {
+            return Err(Error::Journal {
+                what: harmless(&format!("the journal, which ends at {end}, and the newer backup {id} {DIVERGED}")),
+                fix: "start on empty data directories without `backup.restore_if_empty`, and run `chronik-server backup restore`: with \
+                      --until and that time for the journal, or with --backup and that ID. Then run `chronik-server backup take-over`",
+            });
+        }
+        Order::Diverged => {
+            observer.remark(&harmless(&format!("warning: the restored journal and backup {id} {DIVERGED}")))
+        }
         _ if ahead_ms > CHOICE_MS && has_more => {
             return Err(Error::Journal {
                 what: harmless(&format!("the journal ends at {end}, and backup {id} has later records")),
@@ -154,7 +180,8 @@ pub(super) async fn left_out(
         };
         // An earlier backup of the same job has the last records of a deleted topic.
         let is_complete = summary.lacks.is_empty() && !has_deleted_topic(point, &backup);
-        if !search.on_read(Candidate { is_complete, ..candidate(summary) }, order(point, tail, &backup)) {
+        let order = order(point, tail, &backup);
+        if !search.on_read(Candidate { is_complete, ..candidate(summary) }, order) {
             continue;
         }
         let (registry, longer): (Vec<_>, Vec<_>) =
@@ -163,7 +190,12 @@ pub(super) async fn left_out(
         let mut names = Patterns::new(&options.transfer.topics).choose(longer, |_| false).names;
         names.extend(registry.iter().filter(|_| options.restores(Part::Schemas)).map(|topic| topic.name.clone()));
         names.retain(|name| named_topics.insert((&summary.cluster_id, name.clone())));
-        lacks.extend(list("topic", &names).map(|topics| later_records(&topics, summary, &point.summary)));
+        let doubt = if order == Order::Diverged {
+            ". It lacks other records, so a copy of the cluster may have made it"
+        } else {
+            ""
+        };
+        lacks.extend(list("topic", &names).map(|topics| later_records(&topics, summary, &point.summary) + doubt));
         let mut names = Patterns::new(&options.transfer.topics).choose(changed_topics(&backup, point), |_| false).names;
         names.retain(|name| {
             summary.cluster_id == point.summary.cluster_id && named_topics.insert((&summary.cluster_id, name.clone()))
@@ -198,13 +230,19 @@ pub(super) async fn warn_of_earlier(
     let (has_pattern, mut has_longer) = (wanted.iter().any(|name| is_pattern(name)), false);
     let empty = chosen.contents.topics.iter().filter(|topic| !wanted.is_empty() && !has_records(topic));
     let mut empty_ids = BTreeSet::from_iter(empty.map(|topic| topic.id.clone()));
-    for Summary { id, cluster_id, .. } in earlier.take(EARLIER_BACKUPS_MAX) {
+    let mut of_same_job = Vec::new();
+    for summary @ Summary { id, cluster_id, .. } in earlier.take(EARLIER_BACKUPS_MAX) {
         let Ok(backup) = repository.manifest(id).await else { continue };
         let emptied = backup.contents.topics.iter().filter(|topic| has_records(topic) && empty_ids.remove(&topic.id));
         if let Some(topics) = list("topic", &Vec::from_iter(emptied.map(|topic| topic.name.clone()))) {
             warn(format!("{topics}: emptied after backup {id}; for the old records, add --backup {id} {OR_JOURNAL}"));
         }
-        if !has_longer && order(chosen, &Tail::default(), &backup) == Order::Backup {
+        let is_longer = !has_longer && order(chosen, &Tail::default(), &backup) == Order::Backup;
+        // Two jobs can overlap, and each reads the schemas last.
+        if !is_longer && job(summary) == job(&chosen.summary) {
+            of_same_job.push((id, ends_of(&backup.contents.topics)));
+        }
+        if is_longer {
             has_longer = true;
             warn(format!(
                 "backup {id} has an earlier time than {}, but more records: a clock was wrong, or the cluster has lost \
@@ -227,6 +265,19 @@ pub(super) async fn warn_of_earlier(
             ));
         }
     }
+    let ends = Vec::from_iter(of_same_job.iter().map(|(_, ends)| ends));
+    match Box::pin(diverged(&chosen.contents.topics, &ends, repository)).await.map(|found| found.first().copied()) {
+        Ok(Some(position)) if !has_longer => {
+            let (id, own) = (of_same_job[position].0, &chosen.summary.id);
+            warn(format!("backups {id} and {own} {DIVERGED}. To restore the earlier one, add --backup {id}"));
+        }
+        Ok(_) => {}
+        Err(error) => warn(format!("the restore cannot compare the records with those of earlier backups: {error}")),
+    }
+}
+
+fn job(summary: &Summary) -> (&str, &[String], bool) {
+    (&summary.cluster_id, &summary.selection, summary.journal_number.is_some())
 }
 
 fn list(noun: &str, names: &[String]) -> Option<String> {
@@ -270,6 +321,26 @@ fn moved_groups(backup: &Manifest, point: &Manifest) -> Vec<String> {
         })
     });
     moved.map(|group| group.name.clone()).collect()
+}
+
+/// Also finds other records at the offsets of the journal.
+async fn order_by_records(
+    point: &Manifest,
+    tail: &Tail,
+    backup: &Manifest,
+    repository: &Repository,
+) -> Result<Order, Error> {
+    let by_offsets = order(point, tail, backup);
+    if !matches!(by_offsets, Order::Backup | Order::Unknown) {
+        return Ok(by_offsets);
+    }
+    let with_records = places(&point.contents.topics).filter(|(_, log)| log.start_offset < log.end_offset);
+    let ends = Ends::from_iter(with_records.map(|((id, index), partition)| {
+        let log = (parse_id(&id), index);
+        (log, (partition.end_offset, tail.logs.get(&log).and_then(|log| log.last_batch)))
+    }));
+    let found = Box::pin(diverged(&backup.contents.topics, &[&ends], repository)).await?;
+    Ok(if found.is_empty() { by_offsets } else { Order::Diverged })
 }
 
 fn order(point: &Manifest, tail: &Tail, backup: &Manifest) -> Order {

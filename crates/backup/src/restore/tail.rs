@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::backup::Markers;
 use chronik_tier::backup::journal::{Digest, Journal, Origin, PartPlace, Snapshot, StoredEntry};
-use chronik_tier::backup::{BackupError, Chunk, Manifest, Repository, Summary, Topic};
+use chronik_tier::backup::{BackupError, Chunk, LastBatch, Manifest, Repository, Summary, Topic};
 
 use crate::catalogue::summary_of_point;
 use crate::chain::Chain;
@@ -51,6 +51,8 @@ pub(super) struct TailLog {
     /// The end of the base.
     pub(super) first_offset: i64,
     pub(super) markers: Markers,
+    /// At the point, if the writer has seen it.
+    pub(super) last_batch: Option<LastBatch>,
     /// The offsets that the base and the entries cover without a hole.
     covered: std::ops::Range<i64>,
 }
@@ -71,6 +73,16 @@ pub(super) async fn load(chain: &Chain<'_>, repository: &Repository, number: u64
     tail.drained.clone_from(&point.entry.drained);
     tail.deleted = std::mem::take(&mut snapshot.deleted);
     (tail.caught_up_ms, tail.incomplete) = (point.entry.caught_up_ms, point.entry.incomplete.clone());
+    for (id, logs) in &snapshot.logs {
+        for (index, log) in (0..).zip(logs) {
+            let last = log.last_batch.map(|(leader_epoch, crc)| LastBatch {
+                last_offset: log.end_offset - 1,
+                leader_epoch,
+                crc,
+            });
+            tail.logs.entry((parse_id(id), index)).and_modify(|known| known.last_batch = last);
+        }
+    }
     let mut contents = snapshot.into_contents();
     for topic in &mut contents.topics {
         for (index, partition) in (0..).zip(&mut topic.partitions) {
@@ -112,7 +124,7 @@ fn begin(Manifest { summary, contents }: Manifest) -> (Base, Tail) {
     for topic in contents.topics {
         for (index, partition) in (0..).zip(topic.partitions) {
             let (log, covered) = ((parse_id(&topic.id), index), partition.start_offset..partition.end_offset);
-            tail.logs.insert(log, TailLog { first_offset: covered.end, markers: Markers::default(), covered });
+            tail.logs.insert(log, TailLog { first_offset: covered.end, covered, ..TailLog::default() });
             chunks.insert(log, partition.chunks);
         }
     }

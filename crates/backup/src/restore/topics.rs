@@ -45,6 +45,14 @@ pub(super) async fn have_begun(cluster: &Cluster, topics: &[Topic]) -> Result<bo
     Ok(topics.iter().any(|topic| !is_registry(topic) && known.contains_key(&topic.name)))
 }
 
+/// Returns the name of a topic that another run of the restore, or an operator, has opened or replaced since this one began.
+pub(super) async fn opened_meanwhile(cluster: &Cluster, topics: &[Topic]) -> Result<Option<String>, Error> {
+    match describe_own(cluster, &Vec::from_iter(topics)).await {
+        Err(Error::TopicExists(topic) | Error::OtherRestore { topic, .. }) => Ok(Some(topic)),
+        described => described.map(|_| None),
+    }
+}
+
 fn check_replicas(found: &chronik_client::Topic, options: &RestoreOptions) -> Result<(), Error> {
     let present = found.partitions.iter().map(|partition| partition.replicas.len() as i16).min();
     match options.replication_factor.zip(present).filter(|(wanted, present)| wanted != present) {

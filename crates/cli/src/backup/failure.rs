@@ -67,6 +67,11 @@ impl From<Error> for Failure {
                 "restore it under another name with --prefix or --rename, or delete the topic\n\
                  to continue an interrupted restore without it, name the topics that `chronik-server cluster status` reports",
             ),
+            Error::OpenedMeanwhile(_) => failed(
+                Exit::Refused,
+                "do nothing if another run has completed the restore: `chronik-server cluster status` names unfinished topics\n\
+                 or delete the topic, and repeat the command",
+            ),
             Error::OtherRestore { restore, .. } => {
                 // The label begins with one topic, and the restore may have had all.
                 let source = restore.split_once(' ').map_or(&*restore, |(_, source)| source);

@@ -13,7 +13,9 @@ pub enum Order {
     PerhapsJournal,
     /// The backup has later records of a log that both have.
     Backup,
-    /// The offsets are equal, or each state has records that the other lacks.
+    /// Each state has records that the other lacks, so neither stands for the other.
+    Diverged,
+    /// The offsets are equal.
     Unknown,
 }
 
@@ -29,6 +31,7 @@ impl Order {
         match (is_ahead(journal, backup), is_ahead(backup, journal)) {
             (true, false) => Order::Journal,
             (false, true) => Order::Backup,
+            (true, true) => Order::Diverged,
             (false, false) if knows_deletion => Order::Journal,
             // The topic may also have been deleted after the journal's end. To bring it back is the lesser harm.
             (false, false) if has_more_logs(journal, backup) && !has_more_logs(backup, journal) => {
@@ -59,6 +62,6 @@ mod tests {
     #[test]
     fn equal_and_diverged_logs_decide_nothing() {
         assert_eq!(order(&[(1, 20)], &[(1, 20), (2, 5)], false), Order::Unknown);
-        assert_eq!(order(&[(1, 20), (2, 5)], &[(1, 10), (2, 6)], false), Order::Unknown);
+        assert_eq!(order(&[(1, 20), (2, 5)], &[(1, 10), (2, 6)], false), Order::Diverged);
     }
 }
