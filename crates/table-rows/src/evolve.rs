@@ -14,7 +14,8 @@ use crate::inherited;
 use crate::layout::{Layout, ROOT_ID};
 use crate::limits::{COLUMNS_MAX, DEPTH_MAX, MAPPING_BYTES_MAX};
 use crate::mapping::{
-    FIRST_RESERVED_FIELD_ID, FirstUse, Mapping, Origin, Origins, PARTITION_FIELD_ID, TEXT_COLUMN, name_hash,
+    FIRST_RESERVED_FIELD_ID, FirstUse, Mapping, Origin, Origins, PARTITION_FIELD_ID, RAW_FIELD_ID, TEXT_COLUMN,
+    name_hash,
 };
 use crate::step::{Action, Step};
 
@@ -160,15 +161,19 @@ impl Evolver<'_> {
                 None => {
                     let mut unfilled = unfilled.iter().map(|index| &columns[*index]);
                     let half = unfilled.find(|column| self.may_be_half(column, field, (members, scope), depth));
-                    let split_from = half.map(|column| column.id).or_else(|| {
-                        self.before.earlier_place(self.parent_id, members.struct_name.unwrap_or_default(), field)
-                    });
+                    let split_from =
+                        half.map(|column| column.id).or_else(|| self.before.earlier_place(self.parent_id, &field.name));
                     (self.add(columns, field, is_branch, split_from)?, None)
                 }
             };
             let mut origin = self.origins[&columns[index].id].clone();
             let origins = columns.iter().filter_map(|column| self.origins.get(&column.id));
             let gets_number = field.number.is_some() && !scope.has_numbered(&origin);
+            if gets_number
+                && self.before.has_undeclared_number(self.parent_id, members.struct_name.unwrap_or_default(), field)
+            {
+                origin.split_from.get_or_insert(RAW_FIELD_ID);
+            }
             let absences = if gets_number { scope.absences_of(field, origins) } else { Vec::new() };
             let changes_names = evidence.is_none() || origin.name != field.name || !field.aliases.is_empty();
             let rivals = if changes_names { self.rivals(columns, index) } else { Rivals::default() };
@@ -304,10 +309,19 @@ impl Evolver<'_> {
     /// Returns whether a field of the whole record is also one of a branch, where other values are a union of records.
     fn crosses_union(&self, column: &Column, field: &Field, members: Members<'_>) -> bool {
         let origin = &self.origins[&column.id];
-        let has_name = |member: &Column| self.origins.get(&member.id).is_some_and(|it| it.name == field.name);
+        let is_same = |field: &Field, origin: &Origin| {
+            field
+                .aliases
+                .iter()
+                .chain([&field.name])
+                .any(|name| origin.name == *name || origin.former.contains_key(name))
+        };
+        let has_field = |member: &Column| self.origins.get(&member.id).is_some_and(|origin| is_same(field, origin));
         match (members.struct_name, &field.kind, &column.kind) {
-            (Some(_), _, ColumnType::Struct(of_branch)) => origin.is_branch && of_branch.iter().any(has_name),
-            (None, Type::Struct(branch), _) => !members.may_fill(origin) && branch.position(&origin.name).is_some(),
+            (Some(_), _, ColumnType::Struct(of_branch)) => origin.is_branch && of_branch.iter().any(has_field),
+            (None, Type::Struct(branch), _) => {
+                !members.may_fill(origin) && branch.fields.iter().any(|field| is_same(field, origin))
+            }
             _ => false,
         }
     }

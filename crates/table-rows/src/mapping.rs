@@ -354,13 +354,16 @@ impl Mapping {
         }
     }
 
+    /// Returns whether a row has the number of this Protobuf field only in `_raw`.
+    pub(crate) fn has_undeclared_number(&self, parent_id: i32, message: &str, field: &chronik_schema::Field) -> bool {
+        let known = self.undeclared.get(&parent_id).zip(field.number);
+        known.is_some_and(|(hashes, number)| hashes.contains(&number_hash(message, number.into())))
+    }
+
     /// Returns the column in which earlier rows may have the values of a new one: `_raw`, `_text`, or for a new `_text` a typed one.
-    pub(crate) fn earlier_place(&self, parent_id: i32, message: &str, field: &chronik_schema::Field) -> Option<i32> {
-        let name = field.name.as_str();
-        let mut hashes =
-            field.number.map(|number| number_hash(message, number.into())).into_iter().chain([name_hash(name)]);
+    pub(crate) fn earlier_place(&self, parent_id: i32, name: &str) -> Option<i32> {
         let is_undeclared = match self.undeclared.get(&parent_id) {
-            Some(names) => names.len() >= UNDECLARED_NAMES_MAX || hashes.any(|hash| names.contains(&hash)),
+            Some(names) => names.len() >= UNDECLARED_NAMES_MAX || names.contains(&name_hash(name)),
             None => self.undeclared.len() >= UNDECLARED_STRUCTS_MAX,
         };
         let changes_typing = |(_, origin): &(&i32, &Origin)| {

@@ -205,7 +205,8 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
                  name has had two numbers, one Avro version has renamed a field and used its name again, or the rebuild has not \
                  found a rename that the replaced table had, as in a deleted version. Tell such rows apart by `_schema_id`";
     let split = "the values of a field may lie in two columns, so a query of one misses rows: the field has got another type, as \
-                 in `price_double` beside `price`, or another name that the table cannot follow. Read both with `coalesce`. Or some \
+                 in `price_double` beside `price`, or another name that the table cannot follow, or two types of event \
+                 give one name different types. Read both with `coalesce`. Or some \
                  rows had no schema with the field, and have it in `_raw` or `_text`, also after a rebuild without the version that had it: \
                  register a JSON Schema with the field for those without a schema ID, and run `table rebuild`";
     let stale = format!(

@@ -939,7 +939,8 @@ fn a_rebuild_leaves_a_name_to_its_property_whatever_its_type() {
 fn a_record_that_joins_a_union_of_events_is_reported() {
     let record = |name: &str, field: &str| avro(&format!("{field}: 'int'")).replace("'R'", &format!("'shop.{name}'"));
     let union = format!("[{},{}]", record("Order", "n"), record("Refund", "cents"));
-    for (plain, splits) in [(record("Order", "n"), 1), (record("Visit", "pages"), 0)] {
+    let renamed = avro("count: 'int','aliases':['n']").replace("'R'", "'shop.Order'");
+    for (plain, splits) in [(record("Order", "n"), 1), (renamed, 1), (record("Visit", "pages"), 0)] {
         for order in [[1, 2], [2, 1]] {
             let mut table = Table::of(Format::Avro, &[&plain, &union]);
             for id in order {

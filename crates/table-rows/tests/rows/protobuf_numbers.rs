@@ -59,3 +59,17 @@ fn the_number_of_another_message_is_no_column_of_an_unknown_field() {
     }
     assert_eq!(table.writer.mapping().split_columns(), 0);
 }
+
+#[test]
+fn an_unknown_field_is_reported_when_it_joins_the_column_of_another_message() {
+    let messages =
+        ["Order { int32 id = 1; }", "Refund { int32 cents = 2; }", "Order { int32 id = 1; int32 cents = 2; }"];
+    let mut table =
+        Table::of(Format::Protobuf, &messages.map(|message| format!("syntax = 'proto3'; message {message}")));
+    let order = table.encode(3, &json!({"id": 1, "cents": 5}));
+    table.send_bytes([&[0, 0, 0, 0, 1], &order[5..]].concat());
+    table.send(2, json!({"cents": 1}));
+    assert_eq!(table.writer.mapping().split_columns(), 0);
+    table.send_bytes(order);
+    assert_eq!(table.writer.mapping().split_columns(), 1);
+}
