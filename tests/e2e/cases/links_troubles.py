@@ -9,6 +9,7 @@ from harness.cluster import tolerant
 from harness.compaction import compact
 from harness.configs import config_values
 from harness.context import equal, eventually
+from harness.disks import give, layout, wait_for_offline
 from harness.links import (
     CLEANER_OFF,
     OWN,
@@ -369,3 +370,21 @@ def a_team_at_its_limit_frees_the_segments_of_deleted_records(cx):
     equal([record.value for record in wait_until_equal(east, west, mirror)], [b"waits"])
     wait_until_well(west, mirror)
     west.write(own, "accepted")
+
+
+@case(**OWN)
+def a_mirror_without_a_leader_is_not_promoted(cx):
+    east, west = Site(cx, "east"), Site(cx, "west")
+    _, second = give(west.link_to(east).broker, "data", "second")
+    start(east, west)
+    topic = east.topic(partitions=4)
+    east.write(topic, "first")
+    wait_until_equal(east, west, topic)
+    lost = layout(west.broker, topic)["second"]
+    west.stop()
+    second.rename(second.with_name("unmounted"))
+    west.start()
+    wait_for_offline(west.broker, topic, lost)
+    for options in ("--dry-run",), ("--timeout", "30s"):
+        assert "without a leader" in west.link("promote", topic, *options, code=commands.REFUSED).error
+    assert config_values(east, "topic", topic).get(READ_ONLY) != "true"

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use chronik_client::Cluster;
 use chronik_client::links::{Action, Cause, Phase};
+use chronik_client::{Cluster, Topics};
 use chronik_config::{Code, Problem};
 use chronik_operations::links::{LinksStatus, MirrorStatus, gather, is_mirror, way_out};
+use chronik_state::metadata::topic_name::CONSUMER_OFFSETS;
 use tokio::time::Instant;
 
 use super::arguments::PromoteArguments;
@@ -42,6 +43,7 @@ pub(super) async fn run(arguments: &PromoteArguments, cluster: &Cluster) -> Resu
     let topics = change::mirrors_and_opened(change, &status)?.topics;
     if !arguments.despite_problems {
         refuse_stuck_mirrors(&topics)?;
+        refuse_without_leaders(cluster, &topics).await?;
         refuse_uncopied_groups(&topics)?;
         refuse_full_teams(cluster, &topics).await?;
     }
@@ -90,6 +92,30 @@ fn refuse_stuck_mirrors(topics: &[MirrorStatus]) -> Result<(), Failure> {
         &lines,
         &what,
         "solve the problems that chronik-server link status shows, or name only the other topics",
+    )
+}
+
+/// Fails before the source is closed, if a mirror could not take its last records, or this cluster the offsets of groups.
+async fn refuse_without_leaders(cluster: &Cluster, topics: &[MirrorStatus]) -> Result<(), Failure> {
+    let waiting = topics
+        .iter()
+        .map(|mirror| &mirror.topic)
+        .filter(|topic| matches!(topic.phase(), Phase::Copying | Phase::Paused));
+    let mut names = Vec::from_iter(waiting.map(|topic| topic.name.as_str()));
+    names.extend((!names.is_empty()).then_some(CONSUMER_OFFSETS));
+    let known = cluster.metadata(Topics::All).await?.topics;
+    let lacks_leader =
+        |name: &&str| known.get(*name).is_some_and(|topic| topic.partitions.iter().any(|it| it.leader.is_none()));
+    let lines = Vec::from_iter(
+        names
+            .into_iter()
+            .filter(lacks_leader)
+            .map(|name| format!("topic `{}` has a partition without a leader", escaped(name))),
+    );
+    refuse_if_any(
+        &lines,
+        "this cluster cannot take all records and offsets",
+        "solve the problems that chronik-server cluster status shows",
     )
 }
 
