@@ -225,10 +225,24 @@ def empty_disk_names_a_linked_replica_and_the_store_of_backups(cx):
     linked.symlink_to(linked.rename(second / "linked"))
     (second / "backups").mkdir()
     node.tables["backup"] = {"url": (second / "backups").as_uri()}
+    (lake := first.with_name("lake")).mkdir()
+    (lake / "orders").symlink_to(second / "backups")
+    node.tables["tables"] = {"url": lake.as_uri()}
     node.start()
     ended = commands.run(cx, "cluster", "empty-disk", "--node", 1, second, code=8)
-    for named in f"the target of the link {linked}", f"the backups in {second}/backups":
+    for named in f"the target of the link {linked}", f"the backups in {second}/backups", f"the target of the link {lake}/orders":
         assert named in ended.error, ended
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def empty_disk_names_a_directory_of_its_disk_that_is_no_longer_listed(cx):
+    node = cx.end_with_case(WithMount(cx.directory / "node"))
+    _, _, (_, listed, unlisted) = start_with_records(cx, node, "data", "listed", "unlisted")
+    node.stop()
+    give(node, "data", "listed", "mount")
+    node.start()
+    assert str(unlisted) in commands.run(cx, "cluster", "empty-disk", "--node", 1, listed, code=8).error
 
 
 @breadth

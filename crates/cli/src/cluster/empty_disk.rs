@@ -268,7 +268,10 @@ impl Emptying<'_> {
             fix = format!("to free the disk, empty each of its directories{further}");
             rest.push(format!("directories that have or take replicas: {}", used.join(", ")));
         }
-        if let Some((count, example)) = old_copies(&source.unknown_tagged_fields) {
+        let on_disk = directories.iter().filter(|other| neighbours.contains(&escaped(&other.log_dir))).chain([source]);
+        let on_disk = Vec::from_iter(on_disk.map(|directory| &directory.unknown_tagged_fields));
+        let copies = on_disk.iter().filter_map(|fields| old_copies(fields));
+        if let Some((count, example)) = copies.reduce(|(count, _), (further, example)| (count + further, example)) {
             rest.push(format!(
                 "old copies of replicas, which may have records that the present copies lack: {count}, such as {}",
                 escaped(&example)
@@ -278,7 +281,7 @@ impl Emptying<'_> {
                  docs/operate/disks.md says how to get the records of old copies back, or to give them up",
             );
         }
-        if has_unchecked_copy(&source.unknown_tagged_fields) {
+        if on_disk.into_iter().any(has_unchecked_copy) {
             fix = if rest.is_empty() { "repeat the command later".to_owned() } else { fix };
             rest.push(
                 "old copies of replicas that wait for a rebuild, or for their check in the object store".to_owned(),

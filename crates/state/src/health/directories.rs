@@ -84,7 +84,8 @@ impl Examination {
                     if *leaders > 0 || refuses_topics { Severity::Unavailable } else { Severity::Degraded },
                     "DISK_FULL",
                     format!("has only {} free, or too few inodes{records}{topics}", bytes_text(*free_bytes)),
-                    "free space or inodes on that disk, delete topics or shorten their retention; it recovers by itself"
+                    "free space or inodes on that disk, delete topics or shorten their retention; it recovers by itself. The node's \
+                     log says if the disk of `wal_dir` is the full one"
                         .into(),
                 )
             }

@@ -80,7 +80,7 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
                     configs.extend(memory(&request.apis.config, resource));
                     configs.extend(super::describe_dead_letters::configs(request.apis, resource));
                     configs.extend(super::describe_limits::config(request.apis, resource));
-                    let stores = super::describe_store_directories::config(&request.apis.config, &image, resource).await;
+                    let stores = super::describe_store_directories::config(&request.apis.config, (&image, request.thread().stores()), resource).await;
                     configs.extend(stores);
                     configs.extend(super::describe_table_troubles::config(&request.apis.config, &image, resource));
                     configs.extend(super::describe_open_ports::configs(request.apis, resource));

@@ -10,6 +10,7 @@ use chronik_log::disk::{Disk, RealDisk};
 use chronik_runtime::blocking::on_another_thread;
 use chronik_runtime::config::Config;
 use chronik_runtime::config::tables::TablesConfig;
+use chronik_runtime::stores::Stores;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::configs::{ConfigDescription, ConfigSource, ConfigType};
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
@@ -26,14 +27,15 @@ const LINKS_NAMED_MAX: usize = 8;
 /// The value is null if the disks do not answer.
 pub(super) async fn config(
     config: &Arc<Config>,
-    image: &Image,
+    (image, stores): (&Image, &Stores),
     asked: &DescribeConfigsResource,
 ) -> Option<ConfigDescription> {
     let is_own = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty();
     let keys = asked.configuration_keys.as_deref().filter(|_| is_own)?;
     let name = [NAME, NEIGHBOURS].into_iter().find(|name| keys.iter().any(|key| key.as_str() == *name))?;
     let (config, places) = (Arc::clone(config), places_of_tables(image));
-    let find = move || if name == NAME { lines(&config, &places) } else { neighbours(&config) };
+    let unavailable = Vec::from_iter(stores.directories.unavailable().into_iter().map(|(name, _)| PathBuf::from(name)));
+    let find = move || if name == NAME { lines(&config, &places) } else { neighbours(&config, &unavailable) };
     let value = tokio::time::timeout(TIMEOUT, on_another_thread(find)).await.ok();
     Some(ConfigDescription {
         name,
@@ -77,6 +79,9 @@ fn lines(config: &Config, places: &[String]) -> String {
     let former = places.iter().filter_map(|url| TablesConfig::place_on_disk(url, anywhere, anywhere));
     let former = former.filter(|root| Some(root.as_path()) != present && root.exists());
     roots.extend(former.map(|root| ("tables of a former tables.url", root)));
+    // Down to `data` and `metadata` of a table. The directories below can have millions of files.
+    let store_links =
+        Vec::from_iter(roots.iter().map(|(_, root)| (root.clone(), links_below(vec![(root.clone(), 1)]))));
     roots.extend(config.security.audit_file.clone().map(|path| ("the audit trail", path)));
     let (data_dir, mut lines) = (config.absolute_data_dir(), Vec::new());
     let wal_dir = config.wal_dir.clone().unwrap_or_else(|| data_dir.join("wal"));
@@ -109,6 +114,10 @@ fn lines(config: &Config, places: &[String]) -> String {
                 note(&format!("{name} in"), root);
             }
         }
+        for (_, links) in store_links.iter().filter(|(root, _)| !stays(root)) {
+            let linked = links.iter().filter(|link| !directory.starts_with(link) && stays(link));
+            linked.take(LINKS_NAMED_MAX).for_each(|link| note("the target of the link", link));
+        }
         let of_data_dir = links.iter().filter(|link| !has_metadata && stays(link));
         of_data_dir.take(LINKS_NAMED_MAX).for_each(|link| note("the target of the link", link));
         for &(other, ref links) in &further {
@@ -132,9 +141,11 @@ fn directories(config: &Config) -> Vec<PathBuf> {
     config.data_dirs.iter().cloned().chain(unlisted).collect()
 }
 
-/// Returns each pair of directories that share a disk, unless all do. It blocks.
-fn neighbours(config: &Config) -> String {
-    let disks = Vec::from_iter(config.data_dirs.iter().filter_map(|path| Some((path, device(path)?))));
+/// Returns each pair of directories that share a disk, unless all do. An `unavailable` one may have replicas although
+/// `data_dirs` no longer lists it. It blocks.
+fn neighbours(config: &Config, unavailable: &[PathBuf]) -> String {
+    let unlisted = unavailable.iter().filter(|path| path.is_absolute() && !config.data_dirs.contains(path));
+    let disks = Vec::from_iter(config.data_dirs.iter().chain(unlisted).filter_map(|path| Some((path, device(path)?))));
     let (first_disk, mut lines) = (device(&config.data_dir), Vec::new());
     if disks.iter().any(|(_, disk)| Some(*disk) != first_disk) {
         for path in &directories(config) {
@@ -154,8 +165,12 @@ fn leads_into(path: &Path, directory: &Path) -> bool {
 
 /// Returns the symbolic links and mount points directly in a directory, and among its topics, replicas and their files. It blocks.
 fn links_in(directory: &Path) -> Vec<PathBuf> {
-    // Each with the levels of directories below it.
-    let (mut links, mut parents) = (Vec::new(), vec![(directory.to_owned(), 0), (directory.join("topics"), 2)]);
+    links_below(vec![(directory.to_owned(), 0), (directory.join("topics"), 2)])
+}
+
+/// Takes each directory with the levels of directories below it that count. It blocks.
+fn links_below(mut parents: Vec<(PathBuf, u8)>) -> Vec<PathBuf> {
+    let mut links = Vec::new();
     while let Some((parent, levels)) = parents.pop() {
         let disk = parent.metadata().ok().map(|found| found.dev());
         for entry in parent.read_dir().into_iter().flatten().flatten() {
