@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::backup::expired_backups;
 use chronik_tier::backup::{Inventory, Purpose, Repository, Summary, Topic};
-use chronik_units::text::harmless;
+use chronik_units::text::{harmless, listed};
 use chronik_units::time::now_ms;
 
 use crate::catalogue::{Catalogue, no_backup, unfinished_topic};
@@ -109,6 +109,7 @@ async fn spare_last_whole(
 }
 
 /// Takes the newest backup of each further history of a series out of the `expired` indexes. A later one lacks some of its records.
+/// It only names the topics that the later ones lack, because no backup tells a deletion from a loss.
 async fn spare_diverged(
     repository: &Repository,
     summaries: &[Summary],
@@ -124,8 +125,13 @@ async fn spare_diverged(
         let members = (0..summaries.len()).filter(|index| summaries[*index].series() == series);
         let (old, kept): (Vec<_>, Vec<_>) = members.partition(|index| expired.contains(index));
         let (mut later, mut unproven) = (kept.last().copied(), Vec::new());
+        // By the ID of a topic, its name and its newest old backup.
+        let mut last_backups = BTreeMap::new();
         for index in old {
-            unproven.push((index, ends_of(&topics_of(index).await?)));
+            let topics = topics_of(index).await?;
+            unproven.push((index, ends_of(&topics)));
+            let with_records = topics.into_iter().filter(|topic| topic.chunks().next().is_some());
+            last_backups.extend(with_records.map(|topic| (topic.id, (topic.name, index))));
         }
         while let Some(index) = later.filter(|_| !unproven.is_empty()) {
             let ends = Vec::from_iter(unproven.iter().map(|(_, ends)| ends));
@@ -139,6 +145,18 @@ async fn spare_diverged(
                     summaries[spared].id, summaries[index].id
                 )));
             }
+        }
+        if let Some(oldest) = kept.first() {
+            topics_of(*oldest).await?.iter().for_each(|topic| _ = last_backups.remove(&topic.id));
+        }
+        let gone = last_backups.values().filter(|(_, index)| expired.contains(index));
+        let gone = Vec::from_iter(gone.map(|(name, _)| name.as_str()));
+        if !gone.is_empty() {
+            observer.remark(&harmless(&format!(
+                "warning: the job's last backups of {} are among the deleted ones. The cluster has deleted such a topic, or has \
+                 lost it with an older disk",
+                listed("topic", &gone)
+            )));
         }
     }
     Ok(())

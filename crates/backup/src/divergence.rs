@@ -18,7 +18,6 @@ pub(crate) type Ends = BTreeMap<LogKey, (i64, Option<LastBatch>)>;
 
 /// A chunk, and the earlier states whose last batch lies within it.
 struct Comparison<'a> {
-    topic: &'a Topic,
     chunk: &'a Chunk,
     last_batches: Vec<(usize, LastBatch)>,
 }
@@ -53,7 +52,7 @@ pub(crate) async fn diverged(
             if let Some((chunk, last)) = chunk.zip(last).filter(within) {
                 let comparison = comparisons.entry(chunk.key(&topic.id, index));
                 comparison
-                    .or_insert(Comparison { topic, chunk, last_batches: Vec::new() })
+                    .or_insert(Comparison { chunk, last_batches: Vec::new() })
                     .last_batches
                     .push((position, last));
             }
@@ -75,7 +74,7 @@ impl Comparison<'_> {
         };
         let replaced = self.last_batches.iter().filter(|(_, last)| {
             let found = batches(&bytes).flatten().find(|batch| batch.last_offset() >= last.last_offset);
-            found.is_some_and(|found| last.is_replaced_by(&found, self.topic.is_compacted()))
+            found.is_some_and(|found| last.is_replaced_by(&found))
         });
         Ok(replaced.map(|(position, _)| *position).collect())
     }

@@ -15,6 +15,7 @@ from harness.commands import REFUSED
 from harness.context import equal, eventually
 from harness.disks import write_to_each
 from harness.journal import produce_lines, start_with_base, topic_values
+from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.store import S3, Directory
 
@@ -31,27 +32,31 @@ def copy_disk(cx):
     return copy
 
 
+def produce_keys(cx, topic, value):
+    produce_all(cx.producer(), topic, [(value.encode(), value.encode())])
+
+
 def replace_node(cx, node):
     cx.broker.kill()
     cx.use(node).start()
 
 
-def keeps_the_backup_of_the_original(cx, orders, logs):
+def keeps_the_backup_of_the_original(cx, orders, logs, policy="delete"):
     """The copy writes these records."""
     backups = Backups(cx, Directory(cx))
     for name in "orders", "logs":
-        produce_lines(cx, cx.topic(name=name), "common")
+        produce_keys(cx, cx.topic(name=name, configs={"cleanup.policy": policy}), "common")
     copy = copy_disk(cx)
     backups("create")
-    produce_lines(cx, "orders", "real")
+    produce_keys(cx, "orders", "real")
     original = backups("create")["backup"]
     replace_node(cx, copy)
     for topic, values in ("orders", orders), ("logs", logs):
         for value in values:
-            produce_lines(cx, topic, value)
+            produce_keys(cx, topic, value)
     assert f"backup {original} has records of topic `orders`" in backups.run("create").error
     for _ in range(2):
-        produce_lines(cx, "logs", "more")
+        produce_keys(cx, "logs", "more")
         assert "that the cluster lacks" not in backups.run("create").error
         assert f"backup {original} stays" in backups.run("delete", "--keep", 1, "--yes").error
     equal(len(backups.store.keys("backups/manifests/")), 2)
@@ -70,6 +75,24 @@ def a_backup_with_fewer_records_replaces_no_earlier_one(cx):
 @case(**OWN)
 def a_backup_with_other_records_replaces_no_earlier_one(cx):
     keeps_the_backup_of_the_original(cx, ["test", "test"], [])
+
+
+@case(**OWN)
+def a_backup_with_other_keys_of_a_compacted_topic_replaces_no_earlier_one(cx):
+    keeps_the_backup_of_the_original(cx, ["test", "test"], [], "compact")
+
+
+@case(**OWN)
+def a_deletion_names_the_topics_whose_last_backup_it_takes(cx):
+    backups = Backups(cx, Directory(cx))
+    for name in "orders", "logs":
+        produce_lines(cx, cx.topic(name=name), "common")
+    backups("create")
+    backups("create")
+    commands.run(cx, "topic", "delete", "orders", "--yes")
+    backups("create")
+    assert "last backups" not in backups.run("delete", "--keep", 2, "--yes").error
+    assert "last backups of topic `orders`" in backups.run("delete", "--keep", 1, "--dry-run").error
 
 
 @case(**OWN)

@@ -7,6 +7,7 @@ from harness.commands import REFUSED
 from harness.context import equal, eventually
 from harness.journal import produce_lines
 from harness.registry import breadth, case
+from harness.schemas import ITEM, Shell, record
 from harness.security import ADMIN, Security, start_secured
 
 DENIED = 5
@@ -104,6 +105,24 @@ def an_api_that_only_reads_without_a_login_excuses_no_other_access(cx):
     cx.broker.tables["acl"] = {"enabled": True}
     start_with_logins(cx, security)
     assert "without a login" not in run_as(cx, security, ADMIN, "backup restore").error
+
+
+@case(fresh=True, only_chronik=True)
+def a_restore_compares_the_readers_of_subjects(cx):
+    security = Security(cx).attach(cx.use(cx.new_broker("broker")), acl=ACL, http={"anonymous": True})
+    cx.broker.start()
+    cx.topic(name="pay")
+    commands.run(cx, "acl", "add", *"--user ann --operation all --topic pay --cluster --group * --transactional-id *".split())
+    for subject in "pay-value", "shop.Order":
+        Shell(cx).register(subject, record(ITEM))
+    run_as(cx, security, ADMIN, "backup create")
+    destroy(cx, security.nodes)
+    cx.broker.tables["acl"] = ACL | {"allow_everyone_if_no_acl_found": True}
+    cx.broker.start()
+    error = " ".join(run_as(cx, security, ADMIN, "backup restore", code=REFUSED).error.split())
+    assert "the schemas under the ACLs of topic `shop.Order`" in error and "`pay`" not in error, error
+    commands.run(cx, "acl", "add", *"--user ann --operation Alter --topic shop.Order".split())
+    run_as(cx, security, ADMIN, "backup restore")
 
 
 @breadth

@@ -104,7 +104,7 @@ impl<'a> PartitionCopy<'a> {
             // A topic without an ID may have been created again.
             _ if source.naming == Naming::NameOnly => false,
             _ if further.any(|partition| !partition.chunks.is_empty()) => true,
-            Some(last) => source.has_lost(last.last_batch, is_compacted).await?,
+            Some(last) => source.has_lost(last.last_batch).await?,
             None => false,
         };
         let next_offset = chunks.last().map_or(start_offset, |last| last.end_offset);

@@ -115,7 +115,7 @@ impl Source<'_> {
     }
 
     /// Returns whether the log ends before a saved batch, or has other records in its place.
-    pub(super) async fn has_lost(self, saved: LastBatch, is_compacted: bool) -> Result<bool, Error> {
+    pub(super) async fn has_lost(self, saved: LastBatch) -> Result<bool, Error> {
         let Partition { start_offset, end_offset, .. } = self.topic.partitions[self.index as usize];
         // Another backup may have ended after the point of this one.
         if saved.last_offset >= end_offset && saved.last_offset >= self.offset(OffsetQuery::LATEST).await? {
@@ -123,7 +123,7 @@ impl Source<'_> {
         }
         let fetched = if saved.last_offset < start_offset { None } else { self.fetch(saved.last_offset, 1).await? };
         let found = fetched.as_ref().and_then(|fetched| batches(&fetched.records).next()?.ok());
-        Ok(found.is_some_and(|found| saved.is_replaced_by(&found, is_compacted)))
+        Ok(found.is_some_and(|found| saved.is_replaced_by(&found)))
     }
 
     /// Returns the chunk that a copy of these offsets would begin with, or `None` if the log no longer has them.

@@ -1,5 +1,7 @@
 //! Runs the checks of a restore's access that go beyond the readers of its topics.
 
+use std::collections::BTreeSet;
+
 use chronik_client::Cluster;
 use chronik_operations::acls::known_acl;
 use chronik_state::backup::exposure::{AclMode, Protection};
@@ -28,6 +30,8 @@ pub(super) struct Restore<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) summary: &'a Summary,
     pub(super) contents: &'a Contents,
+    /// The further names of topics whose ACLs apply to restored subjects.
+    pub(super) subjects: &'a BTreeSet<String>,
     pub(super) maker: Maker,
     /// An earlier run has created some of its topics.
     pub(super) is_continued: bool,

@@ -54,10 +54,11 @@ pub(super) fn fit_acls(
 }
 
 /// Compares the `saved` protection with the one after the restore. Returns the ACLs to add for renamed topics.
+/// `subjects` are the further names of topics whose ACLs apply to restored subjects.
 pub(super) async fn check(
     options: &RestoreOptions,
     cluster: &Cluster,
-    (summary, contents, maker): (&Summary, &Contents, Maker),
+    (summary, contents, subjects, maker): (&Summary, &Contents, &BTreeSet<String>, Maker),
     (saved, live): (&Protection, &Live),
     refusals: &mut WiderAccess,
     observer: &dyn Observer,
@@ -78,7 +79,20 @@ pub(super) async fn check(
         is_own: maker == Maker::ThisCluster,
         is_successor: matches!(maker, Maker::Predecessor { .. }),
     };
-    refusals.note(report(&comparison.exposures(&topics), options, summary, observer))?;
+    refusals.note(report(
+        &comparison.exposures(&topics),
+        |names| listed("topic", names),
+        options,
+        summary,
+        observer,
+    ))?;
+    let subjects = subjects.iter().map(|name| RestoredTopic {
+        saved_name: name,
+        name,
+        namesake: Namesake::Absent,
+        is_registry: false,
+    });
+    refusals.note(report(&comparison.exposures(&Vec::from_iter(subjects)), subjects_of, options, summary, observer))?;
     // The restored ACLs may open topics that the user cannot see. In the own cluster, any further topic needs consent.
     let hidden = match maker == Maker::ThisCluster || contents.acls.is_empty() || mode.is_unknown() {
         true => Vec::new(),
@@ -132,16 +146,21 @@ fn resources<'a>(contents: &'a Contents, metadata: &'a Metadata, hidden: &'a [St
     Resources { restored_topics, restored_groups, other_topics, is_own }
 }
 
+pub(super) fn subjects_of(topics: &[&str]) -> String {
+    format!("the schemas under the ACLs of {}", listed("topic", topics))
+}
+
 /// Fails with the exposures that lack the operator's consent, and warns of the others.
 fn report(
     found: &BTreeMap<Exposure, Exposed<'_>>,
+    in_words: fn(&[&str]) -> String,
     options: &RestoreOptions,
     summary: &Summary,
     observer: &dyn Observer,
 ) -> Result<(), Error> {
     let (mut refused, mut fixes) = (Vec::new(), Vec::new());
     for (exposure, exposed) in found {
-        let text = describe(*exposure, exposed);
+        let text = describe(*exposure, exposed, &in_words(&exposed.topics));
         if exposure.needs_consent && !options.accepts_wider_access() {
             refused.push(text);
             let fix = remedy(exposure.cause);
@@ -173,8 +192,7 @@ fn report(
     Err(Error::WiderAccess { what: refused.join("; "), fix: fixes.join("\n") })
 }
 
-fn describe(exposure: Exposure, exposed: &Exposed<'_>) -> String {
-    let topics = listed("topic", &exposed.topics);
+fn describe(exposure: Exposure, exposed: &Exposed<'_>, topics: &str) -> String {
     let before = match exposure.barrier {
         Barrier::Original if exposure.cause == Cause::FurtherWriters => {
             format!("the old name of {topics} has fewer writers")

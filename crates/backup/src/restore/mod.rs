@@ -61,6 +61,7 @@ use super::{access, configs};
 use crate::error::Error;
 use crate::progress::Observer;
 use crate::protection::{Live, saved_in};
+use crate::schemas::is_registry;
 
 pub use state::mark_restored;
 
@@ -153,7 +154,20 @@ pub async fn run(
     }
     subjects::warn_of_validation(&contents.topics, observer);
     Box::pin(refusals::check(cluster, &contents, &live)).await?;
+    let had_limits = saved.mode >= AclMode::Open
+        || last_mode >= AclMode::Open
+        || !saved.acls.is_empty()
+        || contents.anonymous.is_some();
+    let mut subjects = match contents.topics.iter().find(|topic| had_limits && is_registry(topic)) {
+        Some(registry) => Box::pin(schema_ids::acl_names(repository, registry, &tail)).await?,
+        None => Default::default(),
+    };
+    cluster.restart_deadline();
+    // The checks of these topics stand for their subjects.
+    let kept_names = contents.topics.iter().filter(|topic| exposure::saved_name(topic) == topic.name);
+    kept_names.for_each(|topic| _ = subjects.remove(&topic.name));
     let restore = access_checks::Restore {
+        subjects: &subjects,
         options,
         cluster,
         summary: &summary,
@@ -167,7 +181,7 @@ pub async fn run(
     };
     let mut wider = wider_access::WiderAccess::default();
     let checks = async {
-        let (point, protections) = ((&summary, &contents, maker), (&saved, &live));
+        let (point, protections) = ((&summary, &contents, &subjects, maker), (&saved, &live));
         let copies = Box::pin(exposure::check(options, cluster, point, protections, &mut wider, observer)).await?;
         Box::pin(restore.check(&last_states, &copies, &mut wider)).await.map(|()| copies)
     };

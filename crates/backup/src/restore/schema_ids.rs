@@ -11,7 +11,7 @@ use chronik_client::{Cluster, To, Uuid, message};
 use chronik_operations::old_kafka::FETCH_BY_ID;
 use chronik_state::backup::RESTORE_CONFIG;
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
-use chronik_state::table::{SUBJECTS_CONFIG, TABLE_CONFIG, subjects};
+use chronik_state::table::{SUBJECTS_CONFIG, TABLE_CONFIG, subject_topic, subjects};
 use chronik_tier::backup::journal::slices;
 use chronik_tier::backup::{BackupError, Contents, Repository, Topic};
 use chronik_units::text::{harmless, listed};
@@ -123,6 +123,11 @@ pub(super) async fn guard_replaced(cluster: &Cluster, point_ms: i64, topics: &[T
         }
         Err(reason) => guard_uncompared(topics, reason),
     }
+}
+
+/// Returns the names of the topics whose ACLs the subjects of a saved registry have.
+pub(super) async fn acl_names(repository: &Repository, saved: &Topic, tail: &Tail) -> Result<BTreeSet<String>, Error> {
+    Ok(read_saved(repository, saved, tail).await?.ids().map(|(subject, _)| subject_topic(subject).to_owned()).collect())
 }
 
 /// Leaves off each table whose records have a schema id.

@@ -62,8 +62,8 @@ impl Chunk {
 impl LastBatch {
     /// Returns whether the batch that a log has `found` at or after this one's last offset proves other records there.
     /// Compaction keeps only the offsets and the epoch of a batch, or removes it.
-    pub fn is_replaced_by(self, found: &BatchView<'_>, is_compacted: bool) -> bool {
-        let is_rewritten = is_compacted || found.is_compacted() || found.has_delete_horizon();
+    pub fn is_replaced_by(self, found: &BatchView<'_>) -> bool {
+        let is_rewritten = found.is_compacted() || found.has_delete_horizon();
         let fingerprints = ((self.leader_epoch, self.crc), (found.leader_epoch(), found.crc()));
         found.base_offset() <= self.last_offset && is_replaced(fingerprints.0, fingerprints.1, is_rewritten)
     }

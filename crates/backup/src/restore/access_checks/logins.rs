@@ -9,7 +9,7 @@ use chronik_units::text::listed;
 
 use super::{CONSENT, Restore};
 use crate::error::Error;
-use crate::restore::exposure::saved_name;
+use crate::restore::exposure::{saved_name, subjects_of};
 use crate::restore::last_state::{LastState, Standing};
 use crate::restore::maker::Maker;
 use crate::schemas::is_registry;
@@ -65,8 +65,11 @@ impl Restore<'_> {
             ResourceType::TransactionalId => widens(Resource::TransactionalId(&acl.name)),
             _ => false,
         };
+        let subjects =
+            Vec::from_iter(self.subjects.iter().map(String::as_str).filter(|name| widens(Resource::Topic(name))));
         Some(match () {
             () if !topics.is_empty() => format!("read or change {}", listed("topic", &topics)),
+            () if !subjects.is_empty() => format!("read or change {}", subjects_of(&subjects)),
             () if widens(Resource::Cluster) => "change the cluster".to_owned(),
             () if !groups.is_empty() => format!("use or delete {}", listed("group", &groups)),
             () => {
