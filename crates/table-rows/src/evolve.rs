@@ -161,8 +161,12 @@ impl Evolver<'_> {
                 None => {
                     let mut unfilled = unfilled.iter().map(|index| &columns[*index]);
                     let half = unfilled.find(|column| self.may_be_half(column, field, (members, scope), depth));
-                    let split_from =
-                        half.map(|column| column.id).or_else(|| self.before.earlier_place(self.parent_id, &field.name));
+                    let split_from = half.map(|column| column.id).or_else(|| {
+                        [&field.name]
+                            .into_iter()
+                            .chain(&field.aliases)
+                            .find_map(|name| self.before.earlier_place(self.parent_id, name))
+                    });
                     (self.add(columns, field, is_branch, split_from)?, None)
                 }
             };

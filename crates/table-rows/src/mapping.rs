@@ -40,9 +40,14 @@ pub(crate) const VALUE_COLUMN: &str = "value";
 /// The highest IDs stay.
 const NOTED_SCHEMAS_MAX: usize = 256;
 /// For one struct. From this number on, any name in it counts as one of them.
-pub(crate) const UNDECLARED_NAMES_MAX: usize = 64;
+const UNDECLARED_NAMES_MAX: usize = 64;
 /// From this number on, any name in a further struct counts.
 const UNDECLARED_STRUCTS_MAX: usize = 32;
+/// A row with so many is reported, because any of the further ones may have a column.
+pub(crate) const ROW_UNDECLARED_MAX: usize = 4096;
+
+/// The hashed names of the properties, or numbers of the fields, that the schema of a row lacks, each after the ID of its struct.
+pub(crate) type Undeclared = BTreeSet<(i32, u32)>;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Mapping {
@@ -345,7 +350,8 @@ impl Mapping {
         others.filter(|id| *id == RAW_FIELD_ID || self.origins.contains_key(id)).count() + self.raw_paths.len()
     }
 
-    pub(crate) fn note_undeclared(&mut self, names: &[(i32, u32)]) {
+    pub(crate) fn note_undeclared(&mut self, names: &Undeclared) {
+        self.raw_paths.extend((names.len() >= ROW_UNDECLARED_MAX).then_some(0));
         for (parent_id, name) in names {
             if self.undeclared.len() < UNDECLARED_STRUCTS_MAX || self.undeclared.contains_key(parent_id) {
                 let known = self.undeclared.entry(*parent_id).or_default();

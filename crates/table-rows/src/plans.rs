@@ -12,7 +12,7 @@ use serde::de::IgnoredAny;
 
 use crate::evolve::{Source, evolve};
 use crate::limits::COLUMNS_MAX;
-use crate::mapping::{Mapping, TEXT_COLUMN, VALUE_COLUMN};
+use crate::mapping::{Mapping, TEXT_COLUMN, Undeclared, VALUE_COLUMN};
 use crate::paths::Paths;
 use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
 use crate::retired::{Retired, with_retired};
@@ -393,7 +393,7 @@ impl Plans {
     }
 
     /// Returns whether earlier versions have some of a value's `undeclared` properties, with types that fit. The next plan gives them columns.
-    pub(crate) fn add_retired(&mut self, plan: &Plan, payload: Payload<'_>, undeclared: &[(i32, u32)]) -> bool {
+    pub(crate) fn add_retired(&mut self, plan: &Plan, payload: Payload<'_>, undeclared: &Undeclared) -> bool {
         let Encoding::Registered { schema, retired: Some(Retired { names, tree }), .. } = &plan.encoding else {
             return false;
         };
@@ -408,7 +408,7 @@ impl Plans {
     }
 
     /// Notes the properties that a row has only in `_raw`. A dropped one gets there if it does not fit its earlier type.
-    pub(crate) fn note_undeclared(&mut self, plan: &Plan, undeclared: &[(i32, u32)]) {
+    pub(crate) fn note_undeclared(&mut self, plan: &Plan, undeclared: &Undeclared) {
         self.mapping.note_undeclared(undeclared);
         for property @ (_, name) in undeclared {
             let paths = self.paths.get_or_insert_with(|| Paths::of(&self.mapping));

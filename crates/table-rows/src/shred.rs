@@ -6,7 +6,7 @@ use crate::chunk::Cell;
 use crate::convert::{self, Conversion, Parts, out_of_range};
 use crate::layout::{ROOT, ROOT_ID};
 use crate::limits::ROW_BYTES_MAX;
-use crate::mapping::{UNDECLARED_NAMES_MAX, name_hash, number_hash};
+use crate::mapping::{ROW_UNDECLARED_MAX, Undeclared, name_hash, number_hash};
 use crate::placeholder::{DELETED, PLACEHOLDER, Placeholders, Unchanged, encodes_placeholder};
 use crate::row_group::RowGroup;
 use crate::step::{Action, Step};
@@ -32,8 +32,7 @@ pub(crate) struct Shredder<'a> {
     deleted_column: Option<i32>,
     /// That field is true.
     marks_deletion: bool,
-    /// The hashed names of the properties, or numbers of the fields, that the schema lacks, each after the ID of its struct.
-    pub(crate) undeclared: Vec<(i32, u32)>,
+    pub(crate) undeclared: Undeclared,
 }
 
 #[derive(Clone, Copy)]
@@ -68,7 +67,7 @@ impl<'a> Shredder<'a> {
             has_column: false,
             deleted_column: None,
             marks_deletion: false,
-            undeclared: Vec::new(),
+            undeclared: Undeclared::new(),
         }
     }
 
@@ -114,6 +113,12 @@ impl<'a> Shredder<'a> {
             Some(b't') => Err(RecordError::new("the source table was truncated, which deletes no rows here")),
             Some(_) if self.has_row || self.group.has_written_child(ROOT) => Ok(false),
             _ => Err(RecordError::new("the value is no change event of Debezium: it lacks `after` or `op`")),
+        }
+    }
+
+    fn note_undeclared(&mut self, place: Place<'_>, hash: u32) {
+        if place.step.action == Action::Struct && self.undeclared.len() < ROW_UNDECLARED_MAX {
+            self.undeclared.insert((place.step.column(), hash));
         }
     }
 
@@ -202,17 +207,11 @@ impl<'a> Visitor for Shredder<'a> {
     }
 
     fn undeclared_name(&mut self, place: Place<'a>, name: &str) {
-        if place.step.action == Action::Struct && self.undeclared.len() < UNDECLARED_NAMES_MAX {
-            self.undeclared.push((place.step.column(), name_hash(name)));
-        }
+        self.note_undeclared(place, name_hash(name));
     }
 
     fn undeclared_number(&mut self, place: Place<'a>, message: &str, number: u64) {
-        let field = (place.step.column(), number_hash(message, number));
-        let is_repeated = self.undeclared.last() == Some(&field);
-        if place.step.action == Action::Struct && !is_repeated && self.undeclared.len() < UNDECLARED_NAMES_MAX {
-            self.undeclared.push(field);
-        }
+        self.note_undeclared(place, number_hash(message, number));
     }
 
     fn lacks_part(&mut self, place: Place<'a>) {

@@ -150,3 +150,24 @@ fn a_rebuild_reports_a_property_that_the_column_of_the_whole_value_had() {
         assert_eq!(splits(&next), expected, "{old}");
     }
 }
+
+#[test]
+fn other_undeclared_names_of_a_row_hide_no_property() {
+    let items = format!("{{'type':'array','items':{}}}", json_object(&[("n", "integer")]));
+    let versions = [json_object(&[("items", &items), ("amount", "integer")]), json_object(&[("items", &items)])];
+    let names = |count: usize| Vec::from_iter((0..count).map(|number| json!({format!("note{number}"): 1})));
+    for (items, is_filled) in [(vec![json!({"note": 1}); 5000], true), (names(100), true), (names(5000), false)] {
+        let mut table = Table::of(Format::Json, &versions);
+        table.send_bytes(format!(r#"{{"items":{},"amount":5}}"#, json!(items)));
+        assert_eq!((table.columns().contains("amount"), splits(&table)), (is_filled, usize::from(!is_filled)));
+    }
+}
+
+#[test]
+fn an_alias_of_an_undeclared_property_is_reported() {
+    let mut table = Table::of(Format::Json, &[json_object(&[("id", "integer")])]);
+    table.send_bytes(r#"{"id":1,"amount":5}"#);
+    table.register(Format::Avro, &avro("total: 'long','aliases':['amount']"));
+    table.send(2, json!({"total": 6}));
+    assert_eq!(splits(&table), 1);
+}
