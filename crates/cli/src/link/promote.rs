@@ -43,7 +43,7 @@ pub(super) async fn run(arguments: &PromoteArguments, cluster: &Cluster) -> Resu
     let topics = change::mirrors_and_opened(change, &status)?.topics;
     if !arguments.despite_problems {
         refuse_stuck_mirrors(&topics)?;
-        refuse_without_leaders(cluster, &topics).await?;
+        refuse_without_leaders(cluster, &status, &topics).await?;
         refuse_uncopied_groups(&topics)?;
         refuse_full_teams(cluster, &topics).await?;
     }
@@ -96,13 +96,18 @@ fn refuse_stuck_mirrors(topics: &[MirrorStatus]) -> Result<(), Failure> {
 }
 
 /// Fails before the source is closed, if a mirror could not take its last records, or this cluster the offsets of groups.
-async fn refuse_without_leaders(cluster: &Cluster, topics: &[MirrorStatus]) -> Result<(), Failure> {
+async fn refuse_without_leaders(
+    cluster: &Cluster,
+    status: &LinksStatus,
+    topics: &[MirrorStatus],
+) -> Result<(), Failure> {
     let waiting = topics
         .iter()
         .map(|mirror| &mirror.topic)
         .filter(|topic| matches!(topic.phase(), Phase::Copying | Phase::Paused));
     let mut names = Vec::from_iter(waiting.map(|topic| topic.name.as_str()));
-    names.extend((!names.is_empty()).then_some(CONSUMER_OFFSETS));
+    let copies_groups = status.links.iter().any(|link| link.scope.as_ref().is_none_or(|scope| scope.has_groups));
+    names.extend((copies_groups && !names.is_empty()).then_some(CONSUMER_OFFSETS));
     let known = cluster.metadata(Topics::All).await?.topics;
     let lacks_leader =
         |name: &&str| known.get(*name).is_some_and(|topic| topic.partitions.iter().any(|it| it.leader.is_none()));
