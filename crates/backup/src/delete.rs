@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::backup::expired_backups;
 use chronik_tier::backup::{Inventory, Purpose, Repository, Summary, Topic};
-use chronik_units::text::{harmless, listed};
+use chronik_units::text::harmless;
 use chronik_units::time::now_ms;
 
 use crate::catalogue::{Catalogue, no_backup, unfinished_topic};
 use crate::chain::{Chain, is_damage};
-use crate::divergence::{diverged, ends_of};
 use crate::error::Error;
 use crate::lease::with_lease;
 use crate::progress::Observer;
+
+mod histories;
 
 const CLOCK_SKEW_MS_MAX: i64 = 60_000;
 
@@ -59,7 +60,7 @@ pub async fn expired(
     spare_sources(&summaries, &mut expired, observer);
     if !expired.is_empty() {
         spare_last_whole(repository, &summaries, &mut expired, observer).await?;
-        Box::pin(spare_diverged(repository, &summaries, &mut expired, observer)).await?;
+        Box::pin(histories::spare_diverged(repository, &summaries, &mut expired, observer)).await?;
     }
     Ok(expired.into_iter().map(|index| summaries[index].id.clone()).collect())
 }
@@ -102,60 +103,6 @@ async fn spare_last_whole(
             observer.remark(&harmless(&format!(
                 "warning: backup {} lacks chunks or has damaged ones, so it replaces no whole one. Check it with `backup verify`",
                 summary.id
-            )));
-        }
-    }
-    Ok(())
-}
-
-/// Takes the newest backup of each further history of a series out of the `expired` indexes. A later one lacks some of its records.
-/// It only names the topics that the later ones lack, because no backup tells a deletion from a loss.
-async fn spare_diverged(
-    repository: &Repository,
-    summaries: &[Summary],
-    expired: &mut BTreeSet<usize>,
-    observer: &dyn Observer,
-) -> Result<(), Error> {
-    // A damaged manifest has no records to lose.
-    let topics_of = async |index: usize| match repository.manifest(&summaries[index].id).await {
-        Err(error) if is_damage(&error) => Ok(Vec::new()),
-        read => read.map(|manifest| manifest.contents.topics),
-    };
-    for series in BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series())) {
-        let members = (0..summaries.len()).filter(|index| summaries[*index].series() == series);
-        let (old, kept): (Vec<_>, Vec<_>) = members.partition(|index| expired.contains(index));
-        let (mut later, mut unproven) = (kept.last().copied(), Vec::new());
-        // By the ID of a topic, its name and its newest old backup.
-        let mut last_backups = BTreeMap::new();
-        for index in old {
-            let topics = topics_of(index).await?;
-            unproven.push((index, ends_of(&topics)));
-            let with_records = topics.into_iter().filter(|topic| topic.chunks().next().is_some());
-            last_backups.extend(with_records.map(|topic| (topic.id, (topic.name, index))));
-        }
-        while let Some(index) = later.filter(|_| !unproven.is_empty()) {
-            let ends = Vec::from_iter(unproven.iter().map(|(_, ends)| ends));
-            let found = diverged(&topics_of(index).await?, &ends, repository).await?;
-            unproven = (0..).zip(unproven).filter(|(position, _)| found.contains(position)).map(|(_, it)| it).collect();
-            later = unproven.pop().map(|(spared, _)| spared);
-            if let Some(spared) = later.filter(|spared| expired.remove(spared)) {
-                observer.remark(&harmless(&format!(
-                    "warning: backup {0} stays, because it has records that backup {1} lacks: the cluster has lost them, or a copy \
-                     of its disk has made one of the two. To give them up, run `backup delete {0}`",
-                    summaries[spared].id, summaries[index].id
-                )));
-            }
-        }
-        if let Some(oldest) = kept.first() {
-            topics_of(*oldest).await?.iter().for_each(|topic| _ = last_backups.remove(&topic.id));
-        }
-        let gone = last_backups.values().filter(|(_, index)| expired.contains(index));
-        let gone = Vec::from_iter(gone.map(|(name, _)| name.as_str()));
-        if !gone.is_empty() {
-            observer.remark(&harmless(&format!(
-                "warning: the job's last backups of {} are among the deleted ones. The cluster has deleted such a topic, or has \
-                 lost it with an older disk",
-                listed("topic", &gone)
             )));
         }
     }

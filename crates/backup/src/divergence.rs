@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_log::batch::batches;
-use chronik_tier::backup::{Chunk, LastBatch, Repository, Topic};
+use chronik_state::link::derived_id;
+use chronik_tier::backup::{Chunk, LastBatch, Manifest, Repository, Topic};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::chain::is_damage;
@@ -22,10 +23,11 @@ struct Comparison<'a> {
     last_batches: Vec<(usize, LastBatch)>,
 }
 
-/// Takes the topics of a backup.
-pub(crate) fn ends_of(topics: &[Topic]) -> Ends {
-    let chunks =
-        topics.iter().flat_map(|topic| topic.chunks().map(|(index, chunk)| ((parse_id(&topic.id), index), chunk)));
+/// Leaves out the topics without an ID, which may have been created again.
+pub(crate) fn ends_of(Manifest { summary, contents }: &Manifest, is_wanted: impl Fn(&Topic) -> bool) -> Ends {
+    let has_id = |topic: &Topic| topic.id != derived_id(&summary.cluster_id, &topic.name).to_string();
+    let topics = contents.topics.iter().filter(|topic| is_wanted(topic) && has_id(topic));
+    let chunks = topics.flat_map(|topic| topic.chunks().map(|(index, chunk)| ((parse_id(&topic.id), index), chunk)));
     chunks.map(|(log, chunk)| (log, (chunk.last_batch.last_offset + 1, Some(chunk.last_batch)))).collect()
 }
 

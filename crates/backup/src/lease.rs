@@ -38,7 +38,11 @@ pub(crate) async fn with_lease<T>(
         () = interrupted => Err(Error::Interrupted),
         result = work => result,
     };
-    lease.release().await;
+    if matches!((purpose, &result), (Purpose::Delete, Err(Error::Interrupted))) {
+        observer.remark("note: the store may still carry out deletions, so `backup create` has to wait ten minutes");
+    } else {
+        lease.release().await;
+    }
     result
 }
 

@@ -83,6 +83,38 @@ def a_backup_with_other_keys_of_a_compacted_topic_replaces_no_earlier_one(cx):
 
 
 @case(**OWN)
+def a_backup_stays_while_the_next_one_shows_its_other_records(cx):
+    backups = Backups(cx, Directory(cx))
+    cx.topic(name="orders")
+    copy = copy_disk(cx)
+    produce_lines(cx, "orders", "real")
+    original = backups("create")["backup"]
+    replace_node(cx, copy)
+    produce_lines(cx, "orders", "test")
+    backups("create")
+    commands.run(cx, "topic", "delete", "orders", "--yes")
+    for _ in range(2):
+        backups("create")
+        assert f"backup {original} stays" in backups.run("delete", "--keep", 1, "--yes").error
+    equal(len(backups.store.keys("backups/manifests/")), 3)
+
+
+@case(**OWN)
+def a_restore_names_the_topics_of_the_journal_that_a_later_backup_lacks(cx):
+    journal = start_with_base(cx)
+    copy = copy_disk(cx)
+    produce_lines(cx, cx.topic(name="payments"), "real")
+    journal.wait()
+    replace_node(cx, copy)
+    produce_lines(cx, "orders", "test")
+    journal.backups("create")
+    replace_node(cx, cx.new_broker("drill"))
+    error = " ".join(journal.backups.run("restore").error.split())
+    journal.backups("restore", "payments", "--until", re.search(r"journal's topic `payments`.*? --until (\S+)", error)[1])
+    equal(topic_values(cx, "payments"), ["real"])
+
+
+@case(**OWN)
 def a_deletion_names_the_topics_whose_last_backup_it_takes(cx):
     backups = Backups(cx, Directory(cx))
     for name in "orders", "logs":

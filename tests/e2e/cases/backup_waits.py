@@ -24,6 +24,21 @@ def a_signal_ends_a_lease_that_is_still_being_checked(cx):
 
 
 @breadth
+@case(fresh=True, only_chronik=True)
+def no_backup_begins_while_the_store_may_carry_out_an_interrupted_deletion(cx):
+    cx.use(cx.new_broker("node")).start()
+    backups = Backups(cx, store := S3(cx))
+    produce_lines(cx, cx.topic(), "record")
+    backup = backups("create")["backup"]
+    fault = store.fail("slow", methods=("POST", "DELETE"), times=1, after=1, delay_s=100)
+    process = backups.start("delete", backup, "--yes")
+    eventually(lambda: fault.hits, "the deletion of the chunk is on its way", 60)
+    process.send_signal(signal.SIGTERM)
+    equal(process.wait(60), 130)
+    backups.run("create", code=REFUSED)
+
+
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def a_restore_says_that_the_journal_has_not_reached_the_present(cx):
     journal = Journal(cx, store := S3(cx)).start()

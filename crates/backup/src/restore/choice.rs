@@ -133,7 +133,7 @@ pub(super) async fn make(
     let (summaries, until_ms) = (Catalogue::load(repository).await?.summaries, options.until_ms.unwrap_or(i64::MAX));
     let writer_ms = writer_ms.filter(|_| is_owner);
     let is_current = writer_ms.is_some_and(|known_ms| known_ms >= wanted_ms);
-    if Box::pin(newer::replaces_journal(&summaries, (&last, is_current), options, repository)).await? {
+    if Box::pin(newer::replaces_journal(&summaries, (&last, is_current), options, repository, observer)).await? {
         observer.remark(&format!("note: the journal ends at {}, and a backup is newer", rfc3339(last.time_ms)));
         if let Some(number) = last.newest_number {
             unless_broken(load(number).await)?

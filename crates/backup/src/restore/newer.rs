@@ -37,6 +37,7 @@ pub(super) async fn replaces_journal(
     (last, is_current): (&Head, bool),
     options: &RestoreOptions,
     repository: &Repository,
+    observer: &dyn Observer,
 ) -> Result<bool, Error> {
     let mut rivals = summaries.iter().rev().filter(|summary| is_rival(summary, last, options)).enumerate().peekable();
     if is_current || rivals.peek().is_none() {
@@ -71,6 +72,8 @@ pub(super) async fn replaces_journal(
             None => Order::Unknown,
         };
         match order {
+            // The journal was behind.
+            Order::Diverged if !is_later && point.as_ref().is_some_and(|(_, tail)| is_behind(tail)) => continue,
             Order::Diverged => {
                 return Err(ask(format!("the journal, which ends at {end}, and backup {id} {DIVERGED}")));
             }
@@ -88,10 +91,33 @@ pub(super) async fn replaces_journal(
             Some(part) => {
                 Err(ask(format!("the journal ends at {end}, and the newer backup {id} has skipped the {part}")))
             }
-            None => Ok(true),
+            None => {
+                point.inspect(|(point, _)| warn_of_missing(point, &backup, options, observer));
+                Ok(true)
+            }
         };
     }
     Ok(false)
+}
+
+/// Names the wanted topics of the journal's last point that the later backup lacks.
+fn warn_of_missing(point: &Manifest, backup: &Manifest, options: &RestoreOptions, observer: &dyn Observer) {
+    let ids = BTreeSet::from_iter(backup.contents.topics.iter().map(|topic| &topic.id));
+    let missing = point
+        .contents
+        .topics
+        .iter()
+        .filter(|topic| has_records(topic) && !is_registry(topic) && !ids.contains(&topic.id));
+    let names =
+        Patterns::new(&options.transfer.topics).choose(missing.map(|topic| topic.name.clone()), |_| false).names;
+    if let Some(topics) = list("topic", &names) {
+        observer.remark(&harmless(&format!(
+            "warning: backup {} lacks the journal's {topics}: deleted since, or unknown to a copy of the cluster's disk. For those \
+             records, restore by name with --until {}",
+            backup.summary.id,
+            rfc3339(point.summary.point_ms)
+        )));
+    }
 }
 
 /// Names a backup that is later than the point that a start restores. Fails if a much later one has more records.
@@ -124,7 +150,7 @@ pub(super) async fn check_start(
                       --until and that time for the journal, or with --backup and that ID. Then run `chronik-server backup take-over`",
             });
         }
-        Order::Diverged => {
+        Order::Diverged if ahead_ms > 0 => {
             observer.remark(&harmless(&format!("warning: the restored journal and backup {id} {DIVERGED}")))
         }
         _ if ahead_ms > CHOICE_MS && has_more => {
@@ -141,7 +167,7 @@ pub(super) async fn check_start(
                 "warning: backup {id} is newer than the journal, which ends at {end}, and {more}"
             )));
         }
-        Order::Backup => {
+        Order::Backup | Order::Diverged => {
             observer.remark(&harmless(&format!("warning: backup {id} has records that the restored point lacks")))
         }
         Order::PerhapsJournal | Order::Unknown => {}
@@ -230,7 +256,7 @@ pub(super) async fn warn_of_earlier(
     let (has_pattern, mut has_longer) = (wanted.iter().any(|name| is_pattern(name)), false);
     let empty = chosen.contents.topics.iter().filter(|topic| !wanted.is_empty() && !has_records(topic));
     let mut empty_ids = BTreeSet::from_iter(empty.map(|topic| topic.id.clone()));
-    let mut of_same_job = Vec::new();
+    let mut compared = Vec::new();
     for summary @ Summary { id, cluster_id, .. } in earlier.take(EARLIER_BACKUPS_MAX) {
         let Ok(backup) = repository.manifest(id).await else { continue };
         let emptied = backup.contents.topics.iter().filter(|topic| has_records(topic) && empty_ids.remove(&topic.id));
@@ -238,10 +264,9 @@ pub(super) async fn warn_of_earlier(
             warn(format!("{topics}: emptied after backup {id}; for the old records, add --backup {id} {OR_JOURNAL}"));
         }
         let is_longer = !has_longer && order(chosen, &Tail::default(), &backup) == Order::Backup;
-        // Two jobs can overlap, and each reads the schemas last.
-        if !is_longer && job(summary) == job(&chosen.summary) {
-            of_same_job.push((id, ends_of(&backup.contents.topics)));
-        }
+        // Two jobs can overlap, and read compacted topics to their present ends.
+        let is_compared = |topic: &Topic| job(summary) == job(&chosen.summary) || !topic.is_compacted();
+        compared.push((id, ends_of(&backup, is_compared)));
         if is_longer {
             has_longer = true;
             warn(format!(
@@ -265,15 +290,19 @@ pub(super) async fn warn_of_earlier(
             ));
         }
     }
-    let ends = Vec::from_iter(of_same_job.iter().map(|(_, ends)| ends));
+    let ends = Vec::from_iter(compared.iter().map(|(_, ends)| ends));
     match Box::pin(diverged(&chosen.contents.topics, &ends, repository)).await.map(|found| found.first().copied()) {
         Ok(Some(position)) if !has_longer => {
-            let (id, own) = (of_same_job[position].0, &chosen.summary.id);
+            let (id, own) = (compared[position].0, &chosen.summary.id);
             warn(format!("backups {id} and {own} {DIVERGED}. To restore the earlier one, add --backup {id}"));
         }
         Ok(_) => {}
         Err(error) => warn(format!("the restore cannot compare the records with those of earlier backups: {error}")),
     }
+}
+
+fn is_behind(tail: &Tail) -> bool {
+    tail.incomplete.as_ref().is_some_and(|ids| !ids.is_empty())
 }
 
 fn job(summary: &Summary) -> (&str, &[String], bool) {

@@ -32,15 +32,14 @@ impl Restore<'_> {
         if part == Part::Users && !later.users.is_empty() {
             self.warn_of_file_passwords(last).await;
         }
+        let subjects = self.subjects.iter().map(String::as_str);
         if part == Part::Acls && !self.options.restores(part) {
             let later = saved_in(later);
-            for topic in saved.topics.iter().filter(|_| later.mode >= AclMode::Open) {
-                gains.add_later_limits(
-                    &self.live.protection,
-                    [&self.saved.acls, &later.acls],
-                    saved_name(topic),
-                    &topic.name,
-                );
+            let topics = saved.topics.iter().map(|topic| (saved_name(topic), topic.name.as_str()));
+            for (old_name, name) in
+                topics.chain(subjects.map(|name| (name, name))).filter(|_| later.mode >= AclMode::Open)
+            {
+                gains.add_later_limits(&self.live.protection, [&self.saved.acls, &later.acls], old_name, name);
             }
         } else if part == Part::Acls {
             let (restored, later) =
@@ -48,7 +47,11 @@ impl Restore<'_> {
             gains.add_open_cluster(&restored, saved.acl_mode, &later);
             if self.live.protection.mode != AclMode::Disabled {
                 gains.add_acls(&restored.acls, &later.acls);
-                gains.add_open_topics(&restored, &later.acls, saved.topics.iter().map(|topic| topic.name.as_str()));
+                gains.add_open_topics(
+                    &restored,
+                    &later.acls,
+                    saved.topics.iter().map(|topic| topic.name.as_str()).chain(subjects),
+                );
             }
         }
         if gains.is_empty() {
