@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_log::batch::batches;
-use chronik_state::link::derived_id;
-use chronik_tier::backup::{Chunk, LastBatch, Manifest, Repository, Topic};
+use chronik_tier::backup::{Chunk, LastBatch, Partition, Repository, Topic};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::chain::is_damage;
@@ -23,12 +22,23 @@ struct Comparison<'a> {
     last_batches: Vec<(usize, LastBatch)>,
 }
 
-/// Leaves out the topics without an ID, which may have been created again.
-pub(crate) fn ends_of(Manifest { summary, contents }: &Manifest, is_wanted: impl Fn(&Topic) -> bool) -> Ends {
-    let has_id = |topic: &Topic| topic.id != derived_id(&summary.cluster_id, &topic.name).to_string();
-    let topics = contents.topics.iter().filter(|topic| is_wanted(topic) && has_id(topic));
-    let chunks = topics.flat_map(|topic| topic.chunks().map(|(index, chunk)| ((parse_id(&topic.id), index), chunk)));
+/// Takes the topics of a backup.
+pub(crate) fn ends_of(topics: &[Topic]) -> Ends {
+    let chunks =
+        topics.iter().flat_map(|topic| topic.chunks().map(|(index, chunk)| ((parse_id(&topic.id), index), chunk)));
     chunks.map(|(log, chunk)| (log, (chunk.last_batch.last_offset + 1, Some(chunk.last_batch)))).collect()
+}
+
+/// Removes the logs that are `excused` by their partition among the `later` topics. That also gets their end offset.
+pub(crate) fn remove_logs(ends: &mut Ends, later: &[Topic], excused: impl Fn(&Topic, &Partition, i64) -> bool) {
+    for topic in later {
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            let log = (parse_id(&topic.id), index);
+            if ends.get(&log).is_some_and(|(end_offset, _)| excused(topic, partition, *end_offset)) {
+                ends.remove(&log);
+            }
+        }
+    }
 }
 
 /// Returns the positions of the `earlier` states with records that the `later` topics lack or have replaced. A missing topic, and

@@ -39,7 +39,7 @@ pub(crate) async fn with_lease<T>(
         result = work => result,
     };
     if matches!((purpose, &result), (Purpose::Delete, Err(Error::Interrupted))) {
-        observer.remark("note: the store may still carry out deletions, so `backup create` has to wait ten minutes");
+        observer.remark("note: the store may still carry out deletions, so `backup create` and the bases of a journal wait ten minutes");
     } else {
         lease.release().await;
     }

@@ -9,7 +9,7 @@
 //! - `budget`, `error`
 //! - `lease`, `requests`
 //! - `access`, `catalogue`, `chain`, `configs`, `point`, `protection`, `server_state`
-//! - `dispute`, `gains`, `hidden`, `schemas`, `successor`
+//! - `dispute`, `divergence`, `gains`, `hidden`, `schemas`, `successor`
 //! - `left_behind`
 //! - `create`, `delete`, `restore`, `verify`
 //! - `follow`, `takeover`

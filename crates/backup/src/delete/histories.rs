@@ -1,12 +1,13 @@
 //! Keeps the old backups with records that the later ones of their series lack or have replaced.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_tier::backup::{Manifest, Repository, Summary};
+use chronik_tier::backup::{Manifest, Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
 
 use crate::chain::is_damage;
-use crate::divergence::{Ends, diverged, ends_of};
+use crate::divergence::{Ends, diverged, ends_of, remove_logs};
 use crate::error::Error;
 use crate::progress::Observer;
 
@@ -40,46 +41,49 @@ impl Series<'_> {
         let (mut old, mut last_backups) = (Vec::new(), BTreeMap::new());
         for &index in self.members.iter().filter(|index| expired.contains(index)) {
             let manifest = self.manifest(index).await?;
-            old.push((index, ends_of(&manifest, |_| true)));
+            old.push((index, ends_of(&manifest.contents.topics)));
             let with_records = manifest.contents.topics.into_iter().filter(|topic| topic.chunks().next().is_some());
             last_backups.extend(with_records.map(|topic| (topic.id, (topic.name, index))));
         }
-        let spared = self.spare_against(newest, &old, expired).await?;
+        let topics = self.manifest(newest).await?.contents.topics;
+        self.spare_against((newest, &topics), &old, expired).await?;
         // The newest backup proves nothing about compacted or deleted records, so the next one stays as the proof.
-        for (position, (index, ends)) in
-            old.iter().enumerate().rev().take_while(|(_, (index, _))| Some(*index) > spared)
-        {
-            let Some(&next) = self.members.iter().find(|next| *next > index).filter(|next| **next != newest) else {
-                continue;
-            };
-            if !diverged(&self.manifest(next).await?.contents.topics, &[ends], self.repository).await?.is_empty() {
-                expired.retain(|other| ![*index, next].contains(other));
-                self.warn_of_spared(*index, next);
-                self.spare_against(*index, &old[..position], expired).await?;
-                break;
+        for (index, mut ends) in old {
+            let next = self.members.iter().copied().find(|next| *next > index).filter(|next| *next != newest);
+            remove_logs(&mut ends, &topics, |topic, log, end_offset| {
+                !topic.is_compacted() && log.start_offset < end_offset
+            });
+            let Some(next) = next.filter(|_| !ends.is_empty() && expired.contains(&index)) else { continue };
+            let of_next = self.manifest(next).await?.contents.topics;
+            // Two runs can overlap, and read compacted topics to their present ends.
+            remove_logs(&mut ends, &of_next, |topic, log, end_offset| {
+                topic.is_compacted() && log.end_offset < end_offset
+            });
+            if !diverged(&of_next, &[&ends], self.repository).await?.is_empty() {
+                expired.retain(|other| ![index, next].contains(other));
+                self.warn_of_spared(index, next);
             }
         }
         self.warn_of_last_backups(last_backups, expired).await
     }
 
-    /// Spares the newest of the `old` backups that the `later` one does not continue, and goes on with that. Returns the first one.
+    /// Spares the newest of the `old` backups that the `later` one with its `topics` does not continue, and goes on with that.
     async fn spare_against(
         &self,
-        mut later: usize,
+        (mut later, topics): (usize, &[Topic]),
         old: &[(usize, Ends)],
         expired: &mut BTreeSet<usize>,
-    ) -> Result<Option<usize>, Error> {
-        let (mut unproven, mut first) = (Vec::from_iter(old), None);
-        while !unproven.is_empty() {
+    ) -> Result<(), Error> {
+        let (mut unproven, mut topics) = (Vec::from_iter(old), Cow::Borrowed(topics));
+        loop {
             let ends = Vec::from_iter(unproven.iter().map(|(_, ends)| ends));
-            let found = diverged(&self.manifest(later).await?.contents.topics, &ends, self.repository).await?;
+            let found = diverged(&topics, &ends, self.repository).await?;
             unproven = found.into_iter().map(|position| unproven[position]).collect();
-            let Some(&(spared, _)) = unproven.pop() else { break };
+            let Some(&(spared, _)) = unproven.pop() else { return Ok(()) };
             expired.remove(&spared);
             self.warn_of_spared(spared, later);
-            (first, later) = (first.or(Some(spared)), spared);
+            (later, topics) = (spared, Cow::Owned(self.manifest(spared).await?.contents.topics));
         }
-        Ok(first)
     }
 
     fn warn_of_spared(&self, spared: usize, later: usize) {

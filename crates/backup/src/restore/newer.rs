@@ -17,7 +17,7 @@ use super::retention::expires_soon;
 use super::tail::{self, Tail};
 use crate::catalogue::{Catalogue, id_at};
 use crate::chain::Chain;
-use crate::divergence::{Ends, diverged, ends_of};
+use crate::divergence::{Ends, diverged, ends_of, remove_logs};
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::point::{LogKey, parse_id};
@@ -72,13 +72,11 @@ pub(super) async fn replaces_journal(
             None => Order::Unknown,
         };
         match order {
-            // The journal was behind.
-            Order::Diverged if !is_later && point.as_ref().is_some_and(|(_, tail)| is_behind(tail)) => continue,
-            Order::Diverged => {
+            Order::Diverged if is_later => {
                 return Err(ask(format!("the journal, which ends at {end}, and backup {id} {DIVERGED}")));
             }
-            // A clock was slow, or the cluster has lost records since.
-            Order::Backup if !is_later => {
+            // A clock was slow, the journal was behind, or the cluster has lost records since.
+            Order::Backup | Order::Diverged if !is_later => {
                 return Err(ask(format!(
                     "the journal ends at {end}, and backup {id} has an earlier time, but more records"
                 )));
@@ -264,9 +262,12 @@ pub(super) async fn warn_of_earlier(
             warn(format!("{topics}: emptied after backup {id}; for the old records, add --backup {id} {OR_JOURNAL}"));
         }
         let is_longer = !has_longer && order(chosen, &Tail::default(), &backup) == Order::Backup;
-        // Two jobs can overlap, and read compacted topics to their present ends.
-        let is_compared = |topic: &Topic| job(summary) == job(&chosen.summary) || !topic.is_compacted();
-        compared.push((id, ends_of(&backup, is_compared)));
+        let (mut ends, is_same_job) = (ends_of(&backup.contents.topics), job(summary) == job(&chosen.summary));
+        // Two jobs can overlap, so the earlier one may have read further.
+        remove_logs(&mut ends, &chosen.contents.topics, |_, log, end_offset| {
+            !is_same_job && log.end_offset < end_offset
+        });
+        compared.push((id, ends));
         if is_longer {
             has_longer = true;
             warn(format!(
@@ -299,10 +300,6 @@ pub(super) async fn warn_of_earlier(
         Ok(_) => {}
         Err(error) => warn(format!("the restore cannot compare the records with those of earlier backups: {error}")),
     }
-}
-
-fn is_behind(tail: &Tail) -> bool {
-    tail.incomplete.as_ref().is_some_and(|ids| !ids.is_empty())
 }
 
 fn job(summary: &Summary) -> (&str, &[String], bool) {
