@@ -8,7 +8,6 @@ import subprocess
 from pathlib import Path
 
 from confluent_kafka.admin import NewPartitions
-
 from harness import commands
 from harness.backups import Backups, commit, committed
 from harness.commands import REFUSED

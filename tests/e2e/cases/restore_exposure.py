@@ -112,7 +112,7 @@ def a_restore_compares_the_readers_of_subjects(cx):
     security = Security(cx).attach(cx.use(cx.new_broker("broker")), acl=ACL, http={"anonymous": True})
     cx.broker.start()
     cx.topic(name="pay")
-    commands.run(cx, "acl", "add", *"--user ann --operation all --topic pay --cluster --group * --transactional-id *".split())
+    commands.run(cx, "acl", "add", *["--user", "ann", "--operation", "all", "--topic", "pay", "--cluster", "--group", "*", "--transactional-id", "*"])
     for subject in "pay-value", "shop.Order":
         Shell(cx).register(subject, record(ITEM))
     run_as(cx, security, ADMIN, "backup create")
@@ -121,7 +121,7 @@ def a_restore_compares_the_readers_of_subjects(cx):
     cx.broker.start()
     error = " ".join(run_as(cx, security, ADMIN, "backup restore", code=REFUSED).error.split())
     assert "the schemas under the ACLs of topic `shop.Order`" in error and "`pay`" not in error, error
-    commands.run(cx, "acl", "add", *"--user ann --operation Alter --topic shop.Order".split())
+    commands.run(cx, "acl", "add", *["--user", "ann", "--operation", "Alter", "--topic", "shop.Order"])
     run_as(cx, security, ADMIN, "backup restore")
 
 
