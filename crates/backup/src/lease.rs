@@ -13,7 +13,8 @@ use crate::progress::Observer;
 /// An interrupted task waits so long for the lease that it has asked for, to release it.
 const ACQUIRE_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Runs `work` under a lease, which is also released after an interruption.
+/// Runs `work` under a lease, which is also released after an interruption. That of a deletion stays if the store has not answered
+/// one of its requests: the next backup may write a chunk with the same key.
 pub(crate) async fn with_lease<T>(
     repository: &Repository,
     purpose: Purpose,
@@ -32,14 +33,15 @@ pub(crate) async fn with_lease<T>(
         }
         acquired = &mut acquiring => acquired?,
     };
+    let unanswered = repository.store.unanswered_deletions();
     let result = tokio::select! {
         biased;
         error = lease.keep() => Err(error.into()),
         () = interrupted => Err(Error::Interrupted),
         result = work => result,
     };
-    if matches!((purpose, &result), (Purpose::Delete, Err(Error::Interrupted))) {
-        observer.remark("note: the store may still carry out deletions, so `backup create` and the bases of a journal wait ten minutes");
+    if matches!(purpose, Purpose::Delete) && repository.store.unanswered_deletions() > unanswered {
+        observer.remark("note: the store has not answered a deletion and may still carry it out, so `backup create` and the bases of a journal wait ten minutes");
     } else {
         lease.release().await;
     }

@@ -39,6 +39,20 @@ def no_backup_begins_while_the_store_may_carry_out_an_interrupted_deletion(cx):
 
 
 @breadth
+@case(fresh=True, only_chronik=True)
+def no_backup_begins_while_the_store_may_carry_out_the_first_attempt_of_a_deletion(cx):
+    cx.use(cx.new_broker("node")).start()
+    backups = Backups(cx, store := S3(cx))
+    produce_lines(cx, cx.topic(), "record")
+    for kind in "throttled", "away":
+        backup = backups("create")["backup"]
+        fault = store.fail(kind, methods=("POST", "DELETE"), times=1, after=1)
+        said = backups.run("delete", backup, "--yes").error
+        equal((fault.hits, "has not answered a deletion" in said), (1, kind == "away"))
+    backups.run("create", code=REFUSED)
+
+
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def a_restore_says_that_the_journal_has_not_reached_the_present(cx):
     journal = Journal(cx, store := S3(cx)).start()

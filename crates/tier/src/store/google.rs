@@ -4,14 +4,19 @@ use std::path::Path;
 
 use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder, GoogleConfigKey as Key};
 
-use super::http::{self, Protocol};
+use super::http::{self, Connector, Protocol};
+use super::unanswered::UnansweredDeletions;
 use super::{StoreConfig, StoreError, instance};
 
 /// Written by `gcloud auth application-default login`, below the home directory.
 const DEFAULT_CREDENTIALS: &str = ".config/gcloud/application_default_credentials.json";
 const SOURCES: [Key; 4] = [Key::BearerToken, Key::ServiceAccount, Key::ServiceAccountKey, Key::ApplicationCredentials];
 
-pub(super) fn open(config: &StoreConfig, bucket: &str) -> Result<GoogleCloudStorage, StoreError> {
+pub(super) fn open(
+    config: &StoreConfig,
+    bucket: &str,
+    deletions: &UnansweredDeletions,
+) -> Result<GoogleCloudStorage, StoreError> {
     config.refuse_keys_of_s3()?;
     let variables = &config.variables;
     let endpoint = config.endpoint.as_deref().or(variables.value("GOOGLE_BASE_URL"));
@@ -36,7 +41,10 @@ pub(super) fn open(config: &StoreConfig, bucket: &str) -> Result<GoogleCloudStor
         builder = builder
             .with_credentials(instance::refusal("set `tier.credentials_file` or GOOGLE_APPLICATION_CREDENTIALS"));
     }
-    let builder = builder.with_bucket_name(bucket).with_retry(http::retry()).with_http_connector(Protocol::Google);
+    let builder = builder
+        .with_bucket_name(bucket)
+        .with_retry(http::retry())
+        .with_http_connector(Connector(Protocol::Google, deletions.clone()));
     builder.build().map_err(|error| {
         config.invalid(format!(
             "{error}. Google's credentials are a JSON file of the type service_account or authorized_user"

@@ -13,6 +13,7 @@ use object_store::client::{
 };
 use object_store::{BackoffConfig, ClientOptions, HeaderValue, RetryConfig};
 
+use super::unanswered::UnansweredDeletions;
 use super::{ErrorKind, Operation, StoreConfig, StoreError, listing};
 
 /// Enough for a closed connection, a timeout or a moment of throttling. Callers deal with longer outages.
@@ -44,14 +45,19 @@ pub(super) fn retry() -> RetryConfig {
 }
 
 #[derive(Debug)]
+pub(super) struct Connector(pub(super) Protocol, pub(super) UnansweredDeletions);
+
+#[derive(Debug)]
 struct Client {
     protocol: Protocol,
+    deletions: UnansweredDeletions,
     inner: HttpClient,
 }
 
-impl HttpConnector for Protocol {
+impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Client { protocol: self.clone(), inner: ReqwestConnector::default().connect(options)? }))
+        let inner = ReqwestConnector::default().connect(options)?;
+        Ok(HttpClient::new(Client { protocol: self.0.clone(), deletions: self.1.clone(), inner }))
     }
 }
 
@@ -67,6 +73,9 @@ impl HttpService for Client {
                 .map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
             // As the provider bills them: each retry and page.
             operation.count_request();
+            if operation == Operation::Delete {
+                return self.delete(request).await.map_err(retriable);
+            }
             let response = self.inner.execute(request).await.map_err(retriable)?;
             if operation != Operation::List || !response.status().is_success() {
                 return Ok(response);
@@ -86,6 +95,28 @@ impl HttpService for Client {
 }
 
 impl Client {
+    async fn delete(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let sent = self.deletions.send();
+        let (head, body) = match self.inner.execute(request).await {
+            Err(error) if error.kind() == HttpErrorKind::Connect => {
+                sent.settle();
+                return Err(error);
+            }
+            response => response?.into_parts(),
+        };
+        // S3 may send its status before it has deleted all objects of a request.
+        let body = body.bytes().await?;
+        // After any other error of the server, or one of a gateway, the store may go on.
+        let is_refusal = match head.status.as_u16() {
+            503 => String::from_utf8_lossy(&body).contains("<Code>"),
+            status => matches!(status, 501 | 507),
+        };
+        if is_refusal || !head.status.is_server_error() {
+            sent.settle();
+        }
+        Ok(HttpResponse::from_parts(head, body.into()))
+    }
+
     /// Azure's service for managed identities answers 404 and 410 while it is updated, and asks for a retry.
     async fn ask_for_credentials(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let is_managed_identity =
@@ -103,12 +134,13 @@ impl Protocol {
     /// Returns `None` for a request for credentials.
     fn operation(&self, request: &HttpRequest) -> Option<Operation> {
         let (method, headers) = (request.method().as_str(), request.headers());
+        let query = request.uri().query().unwrap_or_default();
         let is_for_store = match self {
-            Protocol::S3 => headers.contains_key("x-amz-content-sha256"),
+            // A request without a signature lacks that header.
+            Protocol::S3 => headers.contains_key("x-amz-content-sha256") || method == "DELETE" || query == "delete",
             Protocol::Google => method != "POST" && !headers.contains_key("metadata-flavor"),
             Protocol::Azure(..) => headers.contains_key("x-ms-version"),
         };
-        let query = request.uri().query().unwrap_or_default();
         is_for_store.then(|| match method {
             "GET" if query.contains("list-type=") || query.contains("comp=list") => Operation::List,
             "GET" => Operation::Get,

@@ -20,6 +20,7 @@ mod pace;
 mod s3;
 #[cfg(test)]
 mod tests;
+mod unanswered;
 mod usage;
 
 use std::ops::Range;
@@ -41,6 +42,7 @@ pub use config::{StoreConfig, Variables};
 pub use directory::{directory_birth, read_local, replace_local};
 pub use error::{ErrorKind, StoreError};
 pub use location::Location;
+use unanswered::UnansweredDeletions;
 pub use usage::{Operation, Usage};
 
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -66,6 +68,7 @@ struct Shared {
     has_answered: AtomicBool,
     /// The beginning of the first attempt after the last answer.
     unanswered_since: parking_lot::Mutex<Option<Instant>>,
+    unanswered_deletions: UnansweredDeletions,
     /// See [`Store::anchor`].
     anchor: OnceLock<&'static str>,
     azure: Option<azure::Account>,
@@ -134,6 +137,11 @@ impl Store {
     /// Returns whether the store has been asked, and has answered no request within the timeout of an attempt.
     pub fn is_silent(&self) -> bool {
         self.shared.unanswered_since.lock().is_some_and(|since| since.elapsed() >= self.timeout())
+    }
+
+    /// Returns how many deletions have got no answer so far. One of them may hit an object that is written later under its key.
+    pub fn unanswered_deletions(&self) -> u64 {
+        self.shared.unanswered_deletions.count()
     }
 
     /// Returns the number of requests that delete so many objects.
@@ -247,14 +255,21 @@ impl Store {
 
     /// Deletes those of the objects that exist, in any order.
     pub async fn delete_all(&self, keys: &[String]) -> Result<(), StoreError> {
-        let mut requests = FuturesUnordered::new();
+        let (mut requests, mut result) = (FuturesUnordered::new(), Ok(()));
         for keys in keys.chunks(self.shared.deletions_max) {
-            if requests.len() == self.concurrency() {
-                requests.try_next().await?;
+            if requests.len() == self.concurrency()
+                && let Some(Err(error)) = requests.next().await
+            {
+                result = Err(error);
+                break;
             }
             requests.push(self.delete_together(keys));
         }
-        requests.try_collect::<()>().await?;
+        // Also after a failure, so that no request is left on its way.
+        while let Some(next) = requests.next().await {
+            result = result.and(next);
+        }
+        result?;
         self.delete_empty_parents(keys).await;
         Ok(())
     }
@@ -286,15 +301,17 @@ impl Store {
             let prefix = Path::parse(prefix).map_err(|error| config.invalid(error))?;
             Ok::<_, StoreError>(Backend::Service(Arc::new(PrefixStore::new(store, prefix))))
         };
-        let mut azure = None;
+        let (mut azure, deletions) = (None, UnansweredDeletions::default());
         let (backend, deletions_max) = match &config.location {
             Location::S3 { bucket, prefix } => {
                 let deletions_max = if config.variables.is_true("AWS_DISABLE_BULK_DELETE") { 1 } else { 1000 };
-                (below(prefix, Arc::new(s3::open(config, bucket)?))?, deletions_max)
+                (below(prefix, Arc::new(s3::open(config, bucket, &deletions)?))?, deletions_max)
             }
-            Location::Google { bucket, prefix } => (below(prefix, Arc::new(google::open(config, bucket)?))?, 1),
+            Location::Google { bucket, prefix } => {
+                (below(prefix, Arc::new(google::open(config, bucket, &deletions)?))?, 1)
+            }
             Location::Azure { account, container, prefix } => {
-                let (store, found) = azure::open(config, account.as_deref(), container, prefix)?;
+                let (store, found) = azure::open(config, account.as_deref(), container, prefix, &deletions)?;
                 azure = Some(found);
                 (below(prefix, Arc::new(store))?, 256)
             }
@@ -309,6 +326,7 @@ impl Store {
             budget,
             has_answered: AtomicBool::new(false),
             unanswered_since: parking_lot::Mutex::new(None),
+            unanswered_deletions: deletions,
             anchor: OnceLock::new(),
             azure,
             pace: matches!(config.location, Location::Google { .. }).then(pace::Pace::default),
@@ -372,14 +390,17 @@ impl Store {
         let request = || {
             let paths: Vec<_> = keys.iter().map(|key| Ok(Path::parse(key)?)).collect();
             async {
-                let mut results = self.backend().await?.delete_stream(stream::iter(paths).boxed());
+                let backend = self.backend().await?;
+                // The HTTP client counts those of a service.
+                let sent = self.is_directory().then(|| self.shared.unanswered_deletions.send());
+                let (mut results, mut failure) = (backend.delete_stream(stream::iter(paths).boxed()), None);
                 while let Some(result) = results.next().await {
-                    match result {
-                        Err(error) if ErrorKind::of(&error) != ErrorKind::NotFound => return Err(error),
-                        _ => {}
-                    }
+                    failure = failure.or(result.err().filter(|error| ErrorKind::of(error) != ErrorKind::NotFound));
                 }
-                Ok(())
+                if let Some(sent) = sent {
+                    sent.settle();
+                }
+                failure.map_or(Ok(()), Err)
             }
             .boxed()
         };
