@@ -99,6 +99,24 @@ def a_backup_stays_while_the_next_one_shows_its_other_records(cx):
 
 
 @case(**OWN)
+def a_backup_stays_while_the_next_one_lacks_its_compacted_records(cx):
+    backups = Backups(cx, store := Directory(cx))
+    produce_keys(cx, cx.topic(name="orders", configs={"cleanup.policy": "compact"}), "common")
+    copy = copy_disk(cx)
+    produce_keys(cx, "orders", "real")
+    original = backups("create")["backup"]
+    # The next backup begins well after the end of this one.
+    manifest = store.path / f"backups/manifests/{original}.manifest"
+    os.utime(manifest, (earlier := manifest.stat().st_mtime - 60, earlier))
+    replace_node(cx, copy)
+    backups("create")
+    commands.run(cx, "topic", "delete", "orders", "--yes")
+    backups("create")
+    assert f"backup {original} stays" in backups.run("delete", "--keep", 1, "--yes").error
+    assert manifest.exists()
+
+
+@case(**OWN)
 def a_restore_names_the_topics_of_the_journal_that_a_later_backup_lacks(cx):
     journal = start_with_base(cx)
     copy = copy_disk(cx)

@@ -56,9 +56,11 @@ impl Series<'_> {
             let Some(next) = next.filter(|_| !ends.is_empty() && expired.contains(&index)) else { continue };
             let of_next = self.manifest(next).await?.contents.topics;
             // Two runs can overlap, and read compacted topics to their present ends.
-            remove_logs(&mut ends, &of_next, |topic, log, end_offset| {
-                topic.is_compacted() && log.end_offset < end_offset
-            });
+            if self.summaries[next].point_ms <= self.repository.completed_by_ms(&self.summaries[index].id).await? {
+                remove_logs(&mut ends, &of_next, |topic, log, end_offset| {
+                    topic.is_compacted() && log.end_offset < end_offset
+                });
+            }
             if !diverged(&of_next, &[&ends], self.repository).await?.is_empty() {
                 expired.retain(|other| ![index, next].contains(other));
                 self.warn_of_spared(index, next);

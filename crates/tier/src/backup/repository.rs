@@ -64,6 +64,11 @@ impl Repository {
         self.store.head(&key).await.map(drop).map_err(|error| missing(&key, error))
     }
 
+    /// Returns a time by which a backup was complete, by the clock of the store. That may count whole seconds.
+    pub async fn completed_by_ms(&self, id: &str) -> Result<i64, StoreError> {
+        Ok(self.store.head(&manifest_key(id)).await?.modified_ms + 1000)
+    }
+
     /// Completes a backup, after a check that all its chunks exist.
     pub async fn commit(&self, manifest: &Manifest) -> Result<(), BackupError> {
         let inventory = self.inventory().await?;
