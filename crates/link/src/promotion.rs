@@ -12,9 +12,10 @@ use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::ids::{LogId, TimestampMs, TopicId};
 use chronik_state::link::{
     Command, Fence, Finding, MIRROR_CONFIG, Mirror, Next, PartitionEnds, Phase, Promotion, READ_ONLY_CONFIG,
-    missing_head,
+    missing_head, obstacle_to_closing,
 };
 use chronik_state::metadata::configs::is_true;
+use chronik_state::metadata::topic_name::CONSUMER_OFFSETS;
 use chronik_state::metadata::{Controller, Decision};
 use chronik_wire::links::Remarks;
 use chronik_wire::messages::IncrementalAlterConfigsRequest;
@@ -80,6 +81,8 @@ async fn round(
     }
     let topics: Vec<&SourceTopic> = found.iter().map(|(.., topic)| *topic).collect();
     let fences = fences(&source, &topics).await?;
+    let is_any_open = fences.iter().any(|fence| matches!(fence, Ok(None)));
+    let of_groups = if is_any_open { obstacle_of_groups(link, &source).await? } else { None };
     // A partition that was added before the fence has to be copied too.
     let now = source.metadata(Topics::Named(&names)).await?.topics;
     let questions = topics.iter().flat_map(|topic| {
@@ -106,8 +109,19 @@ async fn round(
             let copy = view.get(&log).map(|state| (state.high_watermark, state.checked_epoch));
             PartitionEnds { source, copy, stored: image.links().partition(log) }
         });
+        let partitions = Vec::from_iter(partitions);
         let promotion = promotions.entry((id, mirror.since_ms)).or_default();
-        match fence.map(|fence| promotion.on_ends(fence, &partitions.collect::<Vec<_>>(), now_ms)) {
+        let obstacle = obstacle_to_closing(&partitions).map(|obstacle| obstacle.to_string());
+        let fence = match (fence.transpose(), obstacle.or_else(|| of_groups.clone())) {
+            (Some(fence), _) => fence,
+            (None, None) => make_read_only(&source, &topic.name).await,
+            (None, Some(obstacle)) => {
+                *promotion = Promotion::default();
+                obstacles.insert(id, format!("{obstacle}, so the source stays open"));
+                continue;
+            }
+        };
+        match fence.map(|fence| promotion.on_ends(fence, &partitions, now_ms)) {
             Err(error) => _ = obstacles.insert(id, printable(format_args!("{error}; the link's user needs AlterConfigs there, or set {READ_ONLY_CONFIG}=true on the source's topic"))),
             Ok(Next::Wait(obstacle)) => _ = obstacles.insert(id, obstacle.to_string()),
             Ok(Next::CopyOffsets) => _ = complete.insert(id, topic.clone()),
@@ -125,6 +139,21 @@ async fn round(
         finished.for_each(|(_, promotion)| promotion.on_offsets_copied());
     }
     Ok(())
+}
+
+/// Returns the reason why the offsets of groups could not be copied now.
+async fn obstacle_of_groups(link: &Link, source: &Cluster) -> Result<Option<String>, OperationError> {
+    if !link.config().has_groups {
+        return Ok(None);
+    }
+    let local = link.local.cluster().await?;
+    for (cluster, place) in [(source, "at the source"), (&local, "here")] {
+        let topics = cluster.metadata(Topics::Named(&[CONSUMER_OFFSETS])).await?.topics;
+        if topics.values().flat_map(|topic| &topic.partitions).any(|partition| partition.leader.is_none()) {
+            return Ok(Some(format!("a partition of {CONSUMER_OFFSETS} has no leader {place}")));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the log end offset for each question about a current epoch; `None` if the leader does not answer.
@@ -215,31 +244,29 @@ fn publish(link: &Link, id: TopicId, mut remarks: Remarks, access: &CopiedAccess
     link.progress().remarks.lock().insert(id, remarks);
 }
 
-/// Makes the topics of a Chronik source read-only. Returns for each topic how far that is.
+/// Returns for each topic how far its source refuses producers; `None` if it is still to be made read-only.
 async fn fences(
     source: &Cluster,
     topics: &[&SourceTopic],
-) -> Result<Vec<Result<Fence, OperationError>>, OperationError> {
+) -> Result<Vec<Result<Option<Fence>, OperationError>>, OperationError> {
     let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
     let is_read_only = |described: &Described| is_true(&described.own, READ_ONLY_CONFIG);
     let mut fences = Vec::new();
-    for (name, described) in names.iter().zip(configs::describe(source, TOPIC, &names).await?) {
-        fences.push(match described {
-            Ok(found) if !found.is_of_chronik() || found.own.contains_key(MIRROR_CONFIG) => Ok(Fence::Unavailable),
-            Ok(found) if is_read_only(&found) => Ok(Fence::Confirmed),
-            Ok(_) => make_read_only(source, name).await,
-            Err(error) => Err(error),
-        });
+    for described in configs::describe(source, TOPIC, &names).await? {
+        fences.push(described.map(|found| match !found.is_of_chronik() || found.own.contains_key(MIRROR_CONFIG) {
+            true => Some(Fence::Unavailable),
+            false => is_read_only(&found).then_some(Fence::Confirmed),
+        }));
     }
-    let leaders = topics.iter().zip(&fences).filter(|(_, fence)| matches!(fence, Ok(Fence::Confirmed)));
+    let leaders = topics.iter().zip(&fences).filter(|(_, fence)| matches!(fence, Ok(Some(Fence::Confirmed))));
     let leaders: BTreeSet<i32> =
         leaders.flat_map(|(topic, _)| &topic.partitions).filter_map(|partition| partition.leader).collect();
     for leader in leaders {
         for (fence, described) in
             fences.iter_mut().zip(configs::describe_at(source, To::Broker(leader), TOPIC, &names).await?)
         {
-            if matches!(fence, Ok(Fence::Confirmed)) && !described.is_ok_and(|found| is_read_only(&found)) {
-                *fence = Ok(Fence::Pending);
+            if matches!(fence, Ok(Some(Fence::Confirmed))) && !described.is_ok_and(|found| is_read_only(&found)) {
+                *fence = Ok(Some(Fence::Pending));
             }
         }
     }

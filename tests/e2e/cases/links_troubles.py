@@ -2,9 +2,11 @@
 
 import math
 import shutil
+from pathlib import Path
 
 from confluent_kafka.admin import NewPartitions, NewTopic
 from harness import commands, http, transactions
+from harness.backups import commit
 from harness.cluster import tolerant
 from harness.compaction import compact
 from harness.configs import config_values
@@ -25,6 +27,7 @@ from harness.links import (
     wait_until_well,
 )
 from harness.registry import breadth, case
+from harness.status import wait_for_problem
 from harness.topics import delete_before
 
 
@@ -388,3 +391,68 @@ def a_mirror_without_a_leader_is_not_promoted(cx):
     for options in ("--dry-run",), ("--timeout", "30s"):
         assert "without a leader" in west.link("promote", topic, *options, code=commands.REFUSED).error
     assert config_values(east, "topic", topic).get(READ_ONLY) != "true"
+
+
+@case(**OWN)
+def a_source_stays_open_while_a_partition_lacks_its_leader(cx):
+    east, west = Site(cx, "east"), Site(cx, "west")
+    _, second = give(east.broker, "data", "second")
+    start(east, west.link_to(east))
+    topic = east.topic(partitions=4)
+    east.write(topic, "first")
+    wait_until_equal(east, west, topic)
+    placed = layout(east.broker, topic)
+    east.stop()
+    second.rename(second.with_name("unmounted"))
+    east.start()
+    wait_for_offline(east.broker, topic, placed["second"])
+    west.link("promote", topic, "--no-wait")
+    eventually(lambda: "so the source stays open" in str(west.status()["topics"]), west.status, 60)
+    east.write(topic, "second", partition=min(placed["data"]))
+    east.stop()
+    second.with_name("unmounted").rename(second)
+    east.start()
+    west.link("promote", topic)
+    equal(sorted(west.values(topic)), ["first", "second"])
+
+
+@case(**OWN)
+def a_quiet_mirror_on_a_full_disk_is_not_promoted(cx):
+    east, west = Site(cx, "east"), Site(cx, "west")
+    node = west.link_to(east).broker
+    node.disk_mib, node.tables["storage"] = 200, {"disk_reserve": "64MiB", "wal_file_size": "8MiB"}
+    start(east, west)
+    east.write(topic := east.topic(), "first")
+    wait_until_equal(east, west, topic)
+    filler = Path(f"/proc/{node.pid}/root{node.data_dir}/filler")
+    filler.write_bytes(bytes(shutil.disk_usage(filler.parent).free - (56 << 20)))
+    wait_for_problem(west, "DISK_FULL")
+    assert "full disk" in west.link("promote", topic, code=commands.REFUSED).error
+    assert "full disk" in west.link("failover", topic, "--dry-run").error
+    east.write(topic, "second")
+    filler.unlink()
+    wait_until_equal(east, west, topic)
+    wait_until_well(west, topic)
+    west.link("promote", topic)
+    west.write(topic, "third")
+
+
+@breadth
+@case({"offsets.topic.num.partitions": "4"}, **OWN)
+def a_source_stays_open_while_it_lacks_a_group_coordinator(cx):
+    east, west = Site(cx, "east"), Site(cx, "west")
+    _, second = give(east.broker, "data", "second")
+    start(east, west.link_to(east))
+    topics = [east.topic(partitions=1) for _ in range(2)]
+    topic = next(topic for topic in topics if layout(east.broker, topic).get("data"))
+    east.write(topic, "first")
+    commit(east, "billing", topic, 1)
+    wait_until_equal(east, west, topic)
+    lost = layout(east.broker, "__consumer_offsets")["second"]
+    east.stop()
+    second.rename(second.with_name("unmounted"))
+    east.start()
+    wait_for_offline(east.broker, "__consumer_offsets", lost)
+    west.link("promote", topic, "--no-wait", "--despite-problems")
+    eventually(lambda: "no leader at the source, so the source stays open" in str(west.status()["topics"]), west.status, 60)
+    east.write(topic, "second")

@@ -8,7 +8,7 @@ use chronik_operations::links::{MirrorStatus, gather, is_mirror};
 
 use super::arguments::ChangeArguments;
 use super::change::{self, Words};
-use super::{expiry, full_teams, loss, remarks};
+use super::{expiry, full_teams, loss, remarks, unwritable};
 use crate::confirm::confirm;
 use crate::connection::Failure;
 use crate::exit::Exit;
@@ -33,8 +33,13 @@ pub(super) async fn run(arguments: &ChangeArguments, cluster: &Cluster) -> Resul
             print::remark(&format!("  {}: {}", trouble.cause().name(), escaped(&trouble.detail)));
         }
     }
-    let (sentences, ()) = tokio::join!(full_teams::find(cluster, &closed), expiry::warn(cluster, &closed));
-    for sentence in sentences {
+    let names: Vec<&str> = closed.iter().map(|mirror| mirror.topic.name.as_str()).collect();
+    let (of_teams, of_nodes, ()) = tokio::join!(
+        full_teams::find(cluster, &closed),
+        unwritable::find(cluster, &names, full_teams::WITHIN),
+        expiry::warn(cluster, &closed)
+    );
+    for sentence in of_teams.into_iter().chain(of_nodes) {
         print::remark(&format!("warning: {sentence}"));
     }
     remarks::print_all(&closed, "warning", |remarks| &remarks.group_conflicts);
@@ -52,7 +57,6 @@ pub(super) async fn run(arguments: &ChangeArguments, cluster: &Cluster) -> Resul
         ));
     }
     if !closed.is_empty() && !arguments.dry_run {
-        let names: Vec<&str> = closed.iter().map(|mirror| mirror.topic.name.as_str()).collect();
         confirm(cluster, &format!("fail over {}", listed("topic", &names)), arguments.yes).await?;
     }
     let mut changed =

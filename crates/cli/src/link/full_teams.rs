@@ -13,7 +13,7 @@ use crate::print;
 use crate::text::escaped;
 
 /// A node that hangs delays a failover by this much.
-const WITHIN: Duration = Duration::from_secs(5);
+pub(super) const WITHIN: Duration = Duration::from_secs(5);
 const LIMIT: TeamLimit = TeamLimit::StoredBytes;
 
 /// Returns a sentence for each such mirror. Prints a warning if the teams cannot be read.

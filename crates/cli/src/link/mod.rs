@@ -16,6 +16,7 @@ mod selection;
 mod source;
 mod status;
 mod tables;
+mod unwritable;
 mod verify;
 
 use crate::arguments::OldFlags;

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::arguments::PromoteArguments;
 use super::change::{self, Words};
-use super::{expiry, full_teams, remarks};
+use super::{expiry, full_teams, remarks, unwritable};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::follow::until_done;
@@ -43,7 +43,7 @@ pub(super) async fn run(arguments: &PromoteArguments, cluster: &Cluster) -> Resu
     let topics = change::mirrors_and_opened(change, &status)?.topics;
     if !arguments.despite_problems {
         refuse_stuck_mirrors(&topics)?;
-        refuse_without_leaders(cluster, &status, &topics).await?;
+        refuse_unwritable(cluster, &status, &topics).await?;
         refuse_uncopied_groups(&topics)?;
         refuse_full_teams(cluster, &topics).await?;
     }
@@ -95,12 +95,8 @@ fn refuse_stuck_mirrors(topics: &[MirrorStatus]) -> Result<(), Failure> {
     )
 }
 
-/// Fails before the source is closed, if a mirror could not take its last records, or this cluster the offsets of groups.
-async fn refuse_without_leaders(
-    cluster: &Cluster,
-    status: &LinksStatus,
-    topics: &[MirrorStatus],
-) -> Result<(), Failure> {
+/// Fails before the source is closed, if a mirror could not take records, or this cluster the offsets of groups.
+async fn refuse_unwritable(cluster: &Cluster, status: &LinksStatus, topics: &[MirrorStatus]) -> Result<(), Failure> {
     let waiting = topics
         .iter()
         .map(|mirror| &mirror.topic)
@@ -111,12 +107,10 @@ async fn refuse_without_leaders(
     let known = cluster.metadata(Topics::All).await?.topics;
     let lacks_leader =
         |name: &&str| known.get(*name).is_some_and(|topic| topic.partitions.iter().any(|it| it.leader.is_none()));
-    let lines = Vec::from_iter(
-        names
-            .into_iter()
-            .filter(lacks_leader)
-            .map(|name| format!("topic `{}` has a partition without a leader", escaped(name))),
-    );
+    let (leaderless, others): (Vec<_>, Vec<_>) = names.into_iter().partition(lacks_leader);
+    let describe = |name| format!("topic `{}` has a partition without a leader", escaped(name));
+    let mut lines = Vec::from_iter(leaderless.into_iter().map(describe));
+    lines.extend(unwritable::find(cluster, &others, Duration::MAX).await);
     refuse_if_any(
         &lines,
         "this cluster cannot take all records and offsets",

@@ -25,6 +25,7 @@ mod tier;
 mod transactions;
 mod unexamined;
 mod unlinked;
+mod unwritable;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -47,6 +48,7 @@ pub use problems::{CODES, Problem, Severity};
 pub use sites::SiteHealth;
 pub use tables::TABLE_TROUBLES_CONFIG;
 pub use tier::TierStatus;
+pub use unwritable::WriteObstacle;
 
 /// The answer in a word. Ordered: the worst is the greatest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -178,6 +180,8 @@ pub struct Health {
     pub counts: Counts,
     /// Partitions that are not as they should be, in the order in which they came.
     pub affected: Vec<Affected>,
+    /// By topic, the first partition that takes no write with `acks=all`.
+    pub unwritable: BTreeMap<String, (i32, WriteObstacle)>,
     /// What is wrong, the worst first, and what to do about it.
     pub problems: Vec<Problem>,
 }
@@ -258,6 +262,7 @@ pub struct Examination {
     counts: Counts,
     last_topic: Option<String>,
     affected: Vec<Affected>,
+    unwritable: BTreeMap<String, (i32, WriteObstacle)>,
     behind: Behind,
     moving: Moving,
     /// Tiered partitions that lag or fail.
@@ -421,6 +426,7 @@ impl Examination {
             counts: Counts::default(),
             last_topic: None,
             affected: Vec::new(),
+            unwritable: BTreeMap::new(),
             behind: Behind::default(),
             moving: Moving::default(),
             tiered: BTreeMap::new(),
@@ -490,6 +496,7 @@ impl Examination {
         }
         let condition = self.condition(partition);
         let lacks_space = condition <= Some(Condition::UnderReplicated) && self.count_full_followers(partition);
+        self.note_write_obstacle(partition, lacks_space);
         let Some(condition) = condition else {
             self.counts.not_preferred += usize::from(self.is_led_by_another(partition));
             return;
@@ -537,6 +544,7 @@ impl Examination {
             nodes: self.nodes.into_values().collect(),
             counts: self.counts,
             affected: self.affected,
+            unwritable: self.unwritable,
             problems,
         }
     }

@@ -223,6 +223,21 @@ fn producers_that_are_refused_for_lack_of_space_are_not_well_served() {
 }
 
 #[test]
+fn a_topic_that_takes_no_records_has_its_first_obstacle() {
+    let obstacle = |partitions: &[PartitionFacts<'_>]| {
+        let mut examination = Examination::new(Some(1), with_a_full_disk());
+        partitions.iter().for_each(|partition| examination.partition(partition));
+        examination.finish().unwritable.get("orders").copied()
+    };
+    let well = || partition(0, Some(1), ALL);
+    assert_eq!(obstacle(&[well(), partition(1, Some(2), &[1, 2])]), None);
+    assert_eq!(obstacle(&[well(), partition(2, Some(3), ALL)]), Some((2, WriteObstacle::FullLeader)));
+    assert_eq!(obstacle(&[partition(0, Some(1), &[1, 3])]), Some((0, WriteObstacle::FullFollowers)));
+    assert_eq!(obstacle(&[partition(0, Some(1), &[1]), partition(1, None, &[2])]), Some((0, WriteObstacle::FewInSync)));
+    assert_eq!(obstacle(&[well(), partition(1, None, &[2])]), Some((1, WriteObstacle::NoLeader)));
+}
+
+#[test]
 fn a_metadata_leader_without_space_creates_no_topic() {
     let verdicts = [1, 3].map(|leader| Examination::new(Some(leader), with_a_full_disk()).finish().verdict);
     assert_eq!(verdicts, [Verdict::Degraded, Verdict::Unavailable]);

@@ -97,6 +97,16 @@ impl Promotion {
     }
 }
 
+/// Returns the reason why a source that still accepts producers stays open: its promotion could not end, and neither cluster would
+/// accept records until then.
+pub fn obstacle_to_closing(partitions: &[PartitionEnds<'_>]) -> Option<Obstacle> {
+    (0..).zip(partitions).find_map(|(index, ends)| match (ends.source, ends.copy) {
+        (None, _) => Some(Obstacle::NoSourceLeader(index)),
+        (_, None) => Some(Obstacle::NoLeader(index)),
+        _ => None,
+    })
+}
+
 fn reached_ends(fence: Fence, partitions: &[PartitionEnds<'_>]) -> Result<Vec<Offset>, Obstacle> {
     if fence == Fence::Pending && upheld(Rule::PromotionWaitsForTheFence) {
         return Err(Obstacle::FenceIsPending);

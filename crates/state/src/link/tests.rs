@@ -306,3 +306,13 @@ fn a_downgrade_waits_for_mirrors_and_read_only_topics_and_drops_the_rest() {
     assert_eq!(controller.image().links(), &Links::default());
     assert_eq!(*controller.image().topic("t").unwrap().configs, ConfigMap::new());
 }
+
+#[test]
+fn a_source_stays_open_until_each_partition_has_both_leaders() {
+    let stored = MirrorPartition::default();
+    let behind = PartitionEnds { source: Some((0, 9)), copy: Some((3, None)), stored: &stored };
+    assert_eq!(obstacle_to_closing(&[behind, behind]), None);
+    let without_source = PartitionEnds { source: None, ..behind };
+    assert_eq!(obstacle_to_closing(&[behind, without_source]), Some(Obstacle::NoSourceLeader(1)));
+    assert_eq!(obstacle_to_closing(&[PartitionEnds { copy: None, ..behind }, behind]), Some(Obstacle::NoLeader(0)));
+}
