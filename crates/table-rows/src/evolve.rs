@@ -171,6 +171,10 @@ impl Evolver<'_> {
                 }
             };
             let mut origin = self.origins[&columns[index].id].clone();
+            if origin.split_from.is_none() && !field.aliases.is_empty() {
+                let mut ids = unfilled.iter().map(|index| columns[*index].id);
+                origin.split_from = ids.find(|id| scope.has_late_alias(field, &origin, &self.origins[id]));
+            }
             let origins = columns.iter().filter_map(|column| self.origins.get(&column.id));
             let gets_number = field.number.is_some() && !scope.has_numbered(&origin);
             if gets_number

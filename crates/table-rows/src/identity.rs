@@ -169,8 +169,22 @@ impl Scope<'_> {
         let numbers_identify = |message: &str| !self.is_renumbered && !is_numbered_by_position(message);
         origin.name == field.name
             || aliases(field).any(|alias| *alias == origin.name)
-            || origin.former.get(&field.name).is_some_and(|until| self.schema_id < *until)
+            // A later version of the column's own record has the former name after a rollback.
+            || origin.former.get(&field.name).is_some_and(|until| self.schema_id < *until || self.has_filled(field, origin))
             || (self.message.is_some_and(numbers_identify) && self.follows_on_number(field, origin))
+    }
+
+    /// Returns whether a field names `other` by an alias that has come too late for a rename: the field has its `own` column.
+    pub(crate) fn has_late_alias(self, field: &Field, own: &Origin, other: &Origin) -> bool {
+        other.name != own.name
+            && !own.former.contains_key(&other.name)
+            && aliases(field).any(|alias| *alias == other.name)
+            && self.has_filled(field, other)
+    }
+
+    /// Returns whether the record that has a field without a number has filled the column.
+    fn has_filled(self, field: &Field, origin: &Origin) -> bool {
+        !self.record_names(field).is_disjoint(&origin.records)
     }
 
     /// Returns whether a field has the number of a column, and no version between them is known to lack it.

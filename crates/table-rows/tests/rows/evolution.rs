@@ -37,6 +37,23 @@ fn an_older_record_neither_narrows_nor_renames() {
 }
 
 #[test]
+fn a_rename_that_is_rolled_back_or_gets_its_alias_late_is_reported() {
+    let splits = |versions: &[&str]| {
+        let mut table = Table::of(Format::Avro, &Vec::from_iter(versions.iter().map(|fields| avro(fields))));
+        for id in 1..=versions.len() {
+            table.send(id as i32, json!({"a": 1, "b": 2, "c": 3}));
+            table.commit();
+        }
+        table.writer.mapping().split_columns()
+    };
+    let renamed = "b: 'int','aliases':['a']";
+    assert_eq!(splits(&["a: 'int'", renamed, "a: 'int'; c: 'int'"]), 1);
+    assert_eq!(splits(&["a: 'int'", "b: 'int'", renamed]), 1);
+    let (beside, dropped) = (format!("{renamed}; a: 'int'"), format!("{renamed}; c: 'int'"));
+    assert_eq!(splits(&["a: 'int'", renamed, &beside, &dropped]), 0, "another field has had the former name");
+}
+
+#[test]
 fn an_alias_moves_no_field_of_another_record() {
     let versions =
         [("payments.Event", "amount", ""), ("refunds.Event", "amount", ""), ("refunds.Event", "refunded", "'amount'")];
