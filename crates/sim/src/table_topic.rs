@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::ids::{Offset, TimestampMs};
-use chronik_state::table::{Accepted, Gap, KeyOrder, KeyStamp, Position, Progress, Reading, RecentKeys, Table};
+use chronik_state::table::{
+    Accepted, DoubtedRows, Gap, KeyOrder, KeyStamp, Position, Progress, Reading, RecentKeys, Table,
+};
 
 use crate::bank::Statistics;
 use crate::random::Random;
@@ -116,10 +118,16 @@ struct Upserts {
     rows: BTreeMap<(u64, i32), TimestampMs>,
     progress: Progress,
     recent: RecentKeys<u64>,
+    doubted: DoubtedRows<u64>,
 }
 
 fn upsert(random: &mut Random, count: &mut dyn FnMut(&'static str)) -> Result<(), String> {
-    let mut table = Upserts { rows: BTreeMap::new(), progress: Progress::default(), recent: RecentKeys::new(false) };
+    let mut table = Upserts {
+        rows: BTreeMap::new(),
+        progress: Progress::default(),
+        recent: RecentKeys::new(false),
+        doubted: DoubtedRows::default(),
+    };
     let (mut logs, mut newest) = (vec![Vec::<Record>::new()], BTreeMap::new());
     let (has_restarts, mut has_ever_lost) = (random.chance(50), false);
     for now_ms in 1..RUN_MS {
@@ -137,6 +145,7 @@ fn upsert(random: &mut Random, count: &mut dyn FnMut(&'static str)) -> Result<()
                     let held = if random.chance(25) { random.below(8) as usize } else { 0 };
                     table.read(partition, &logs[partition][..logs[partition].len().saturating_sub(held)]);
                 }
+                table.settle_doubts(&logs, random.chance(80));
                 let written = Vec::from_iter(logs.iter().map(|log| log.len() as Offset));
                 table.recent.end_turn(&table.progress.positions, &written);
                 table.progress.end_turn(Some(&written));
@@ -170,7 +179,7 @@ impl Upserts {
                     let is_new = self.rows.remove(&(key, partition)).is_none();
                     match self.rows.range((key, i32::MIN)..=(key, i32::MAX)).count() as u64 {
                         others if is_tombstone => self.progress.count_undeleted(others),
-                        0 if is_new => self.progress.count_if_deleted(stamp),
+                        0 if is_new => self.doubted.note(key, stamp, &self.progress),
                         _ => {}
                     }
                 }
@@ -179,6 +188,20 @@ impl Upserts {
             self.recent.note(key, stamp);
             self.rows.extend((!is_tombstone).then_some(((key, partition), timestamp_ms)));
         }
+    }
+
+    fn settle_doubts(&mut self, logs: &[Vec<Record>], are_readable: bool) {
+        let mut doubted = std::mem::take(&mut self.doubted);
+        let wanted = doubted.to_read(&self.progress, 0).filter(|_| are_readable);
+        for (since_ms, index) in
+            wanted.iter().flat_map(|(since_ms, all)| all.iter().map(move |index| (*since_ms, *index)))
+        {
+            let read = &logs[index][..self.progress.positions[index].offset as usize];
+            for &Record { key, timestamp_ms, .. } in read.iter().skip_while(|record| record.timestamp_ms < since_ms) {
+                doubted.meet(key, KeyStamp { partition: index as i32, timestamp_ms, has_placeholder: false });
+            }
+        }
+        doubted.settle(&mut self.progress, wanted.is_some());
     }
 
     fn check(&self, newest: &BTreeMap<u64, Record>, may_have_stale_rows: bool) -> Result<(), String> {

@@ -7,8 +7,8 @@ use chronik_client::consumer::Aborted;
 use chronik_client::records::{Batch, BatchError, Batches, RecordStream, Streamed};
 use chronik_state::ids::Offset;
 use chronik_state::table::{
-    Borrowed, Cause, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LastRecord, LogHistory, Position, Progress, Reading,
-    Reason, Unread,
+    Borrowed, Cause, DoubtedRows, Gap, KeyOrder, KeyScope, KeyStamp, Kind, LastRecord, LogHistory, Position, Progress,
+    Reading, Reason, Unread,
 };
 use chronik_table_rows::{
     FileError, HEADERS_MAX, ParquetFile, Pushed, Record, RowPlace, RowWriter, Stub, Unchanged, write_deletes,
@@ -19,7 +19,7 @@ use twox_hash::XxHash32;
 use crate::budget::Budget;
 use crate::error::Trouble;
 use crate::key_schemas;
-use crate::keys::{Keys, Row};
+use crate::keys::{KeyHash, Keys, Row};
 use crate::names::{self, FileKind};
 use crate::registry::{CONNECT_JSON, Registry};
 
@@ -29,6 +29,9 @@ const FILES_PER_COMMIT: usize = 16;
 const DELETE_BYTES: usize = 32;
 /// The memory of one row with placeholders until it is complete.
 const STUB_BYTES: usize = 256;
+
+/// The memory of one doubted row.
+const DOUBT_BYTES: usize = 64;
 
 /// The rows of the next commit.
 pub(crate) struct Converter {
@@ -63,6 +66,7 @@ pub(crate) struct Output {
     pub(crate) deletes: Option<ParquetFile>,
     /// The rows that have to be written again with the values for their placeholders. `deletes` has them.
     pub(crate) stubs: Vec<(Stub, Vec<Borrowed>)>,
+    pub(crate) doubted: DoubtedRows<KeyHash>,
     dead: Vec<Row>,
     /// The hash of the last record of the current batch, once it is converted.
     last_hash: u32,
@@ -82,9 +86,10 @@ struct Lacked {
 impl Converter {
     /// Returns whether the output has to be committed before the next record.
     pub(crate) fn is_full(&self) -> bool {
-        let Output { files, dead, unchanged, .. } = &self.output;
+        let Output { files, dead, unchanged, doubted, .. } = &self.output;
         let bytes = files.iter().map(|(_, file)| file.bytes.len()).sum::<usize>()
             + dead.len() * DELETE_BYTES
+            + doubted.count() * DOUBT_BYTES
             + unchanged.len() * STUB_BYTES;
         files.len() >= FILES_PER_COMMIT || bytes >= self.budget.file_bytes / 2
     }
@@ -372,12 +377,14 @@ impl Converter {
                 } else if row.is_none() {
                     self.progress.count_undeleted(others.len() as u64);
                 } else if order == KeyOrder::Unknown && replaced.is_none() && others.is_empty() {
-                    self.progress.count_if_deleted(stamp);
+                    output.doubted.note(keys.hash(key), stamp, &self.progress);
                 }
             }
             // Only deletions are noted here, and one in another partition is later than this row.
             Some((_, KeyOrder::Earlier)) if replaced.is_none() => self.progress.count_undeleted(1),
-            Some((_, KeyOrder::Unknown)) if replaced.is_none() => self.progress.count_if_deleted(stamp),
+            Some((key, KeyOrder::Unknown)) if replaced.is_none() => {
+                output.doubted.note(keys.hash(key), stamp, &self.progress)
+            }
             _ => {}
         }
         if keys.doubled_rows() > doubled_before {

@@ -26,8 +26,8 @@ use crate::names::FileKind;
 use crate::open::OpenTable;
 use crate::recopy::Parted;
 use crate::registry::Registry;
-use crate::set_back;
 use crate::source::{Offsets, nearest_replica};
+use crate::{doubted_rows, set_back};
 
 /// A turn reads for at most so long while another table waits.
 const SHARED_TURN: Duration = Duration::from_secs(2);
@@ -143,6 +143,7 @@ impl OpenTable<'_> {
             converter.keys.iter_mut().for_each(|keys| keys.limit_recent(context.budget.key_bytes));
             converter.keys.iter().try_for_each(|keys| context.charge_keys(&self.name, keys))?;
         }
+        converter = Box::pin(doubted_rows::settle(context, topic, converter)).await?;
         // After the reading, because a truncation of the table's own records says more.
         let unclean = topic.partitions.iter().filter(|(_, partition)| partition.unclean_epoch > 0);
         let unclean = BTreeMap::from_iter(unclean.map(|(index, partition)| (*index, partition.unclean_epoch)));

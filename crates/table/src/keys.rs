@@ -18,7 +18,7 @@ const BORROWED_BYTES: usize = 256;
 const SAMPLE_BYTES_MAX: usize = 16 << 10;
 
 /// 96 bits of a keyed hash: a producer cannot choose two keys that collide.
-type KeyHash = [u32; 3];
+pub(crate) type KeyHash = [u32; 3];
 
 pub(crate) struct Keys {
     hashers: [RandomState; 2],
@@ -36,6 +36,8 @@ pub(crate) struct Keys {
     pub(crate) sample: Option<Vec<u8>>,
     /// A key has had a row in a partition other than 0. That may be one of an earlier topic of this name.
     pub(crate) has_partitions: bool,
+    /// A turn has run out of time when it read the recent records again.
+    pub(crate) are_slow_to_read_again: bool,
 }
 
 /// The place of a row.
@@ -65,6 +67,7 @@ impl Keys {
             current: 0,
             sample: None,
             has_partitions: false,
+            are_slow_to_read_again: false,
         }
     }
 
@@ -230,7 +233,7 @@ impl Keys {
         self.doubles.range((hash, i32::MIN)..=(hash, i32::MAX)).map(|((_, partition), _)| *partition)
     }
 
-    fn hash(&self, key: &[u8]) -> KeyHash {
+    pub(crate) fn hash(&self, key: &[u8]) -> KeyHash {
         let [first, second] = self.hashers.each_ref().map(|hasher| hasher.hash_one(key));
         [first as u32, (first >> 32) as u32, second as u32]
     }

@@ -28,6 +28,7 @@ mod compare;
 mod complete;
 mod context;
 mod convert;
+mod doubted_rows;
 mod drain;
 mod error;
 mod heartbeat;

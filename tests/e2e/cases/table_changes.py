@@ -6,6 +6,7 @@ import os
 import random
 import shutil
 import threading
+import time
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -874,6 +875,29 @@ def a_tombstone_that_was_read_before_an_older_record_counts_its_row_as_stale(cx)
             node.start()
         producer.commit_transaction(WAIT_S)
         equal(tables.until(node, topic, rows=1)["stale_rows"], 1, f"with a restart: {restarts}")
+
+
+@case(**OWN)
+def a_restart_makes_only_the_rows_of_deleted_keys_stale(cx):
+    node, now_ms, held = cx.broker, int(time.time() * 1000), []
+    for configs in UPSERT, MOVING:
+        for deleted, stale_rows in (b"other", 0), (b"key", 1):
+            topic = cx.topic(2, configs)
+            send(cx, topic, [(b"first", "value")], partition=1, timestamp=now_ms)
+            tables.until_complete(node, topic)
+            producer = transactions.producer(cx, topic)
+            producer.begin_transaction()
+            for key in b"key", b"further":
+                producer.produce(topic, "held", key, 0, timestamp=now_ms + 1)
+            equal(producer.flush(WAIT_S), 0)
+            send(cx, topic, [(deleted, None), (b"last", "value")], partition=1, timestamp=now_ms + 2)
+            tables.until(node, topic, rows=2)
+            held.append((topic, producer, stale_rows))
+    node.stop()
+    node.start()
+    for topic, producer, stale_rows in held:
+        producer.commit_transaction(WAIT_S)
+        equal(tables.until(node, topic, rows=4)["stale_rows"], stale_rows, topic)
 
 
 @case(**OWN)

@@ -16,6 +16,7 @@
 mod commit;
 mod configs;
 mod deletes;
+mod doubted_rows;
 mod flaws;
 mod heartbeat;
 mod hold;
@@ -43,6 +44,7 @@ pub use configs::{
 };
 pub(crate) use configs::{LEVEL_12_CONFIGS, check_table_configs};
 pub use deletes::{DeadRows, are_keys_current, remaining_deletes, take_merged_deletes};
+pub use doubted_rows::{DoubtedRows, has_all_since};
 pub(crate) use flaws::OUTSIDE_URL;
 pub use flaws::{Flaws, OpenFlaws};
 pub(crate) use heartbeat::CLONE_HAS_RUN;

@@ -179,12 +179,10 @@ impl Progress {
         }
     }
 
-    /// Counts the new row of a record of unknown order as stale, if a recent record may have deleted its key.
-    pub fn count_if_deleted(&mut self, stamp: KeyStamp) {
+    /// Returns whether a recent record may have deleted the key of a record of unknown order.
+    pub(super) fn may_be_deleted(&self, stamp: KeyStamp) -> bool {
         let has_others = self.positions.len() > 1;
-        if has_others && self.has_later(stamp, |times| times.deletion_ms) && upheld(Rule::LostDeletionsAreCounted) {
-            self.count_undeleted(1);
-        }
+        has_others && self.has_later(stamp, |times| times.deletion_ms) && upheld(Rule::LostDeletionsAreCounted)
     }
 
     /// Counts rows that stay although their key may be deleted.

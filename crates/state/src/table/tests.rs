@@ -411,7 +411,9 @@ fn lost_times_make_no_row_of_a_single_partition_stale() {
     let counted = |partitions: usize| {
         let positions = vec![Position::first(0, 0); partitions];
         let mut progress = Progress { positions, lacks_recent_times: true, ..Progress::default() };
-        progress.count_if_deleted(KeyStamp { partition: 0, timestamp_ms: 1, has_placeholder: false });
+        let mut doubted = DoubtedRows::default();
+        doubted.note('k', KeyStamp { partition: 0, timestamp_ms: 1, has_placeholder: false }, &progress);
+        doubted.settle(&mut progress, false);
         progress.undeleted_rows
     };
     assert_eq!([1, 2].map(counted), [0, 1]);
