@@ -11,13 +11,13 @@ use chronik_operations::{OperationError, check, old_kafka};
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::ids::{LogId, TimestampMs, TopicId};
 use chronik_state::link::{
-    Command, Fence, Finding, MIRROR_CONFIG, Mirror, Next, PartitionEnds, Phase, Promotion, READ_ONLY_CONFIG,
-    missing_head, obstacle_to_closing,
+    Closing, Command, Fence, Finding, MIRROR_CONFIG, Mirror, Next, PartitionEnds, Phase, Promotion, READ_ONLY_CONFIG,
+    missing_head,
 };
 use chronik_state::metadata::configs::is_true;
 use chronik_state::metadata::topic_name::CONSUMER_OFFSETS;
 use chronik_state::metadata::{Controller, Decision};
-use chronik_wire::links::Remarks;
+use chronik_wire::links::{PartitionState, Remarks};
 use chronik_wire::messages::IncrementalAlterConfigsRequest;
 use chronik_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use chronik_wire::{ApiKey, ErrorCode, Versions, message};
@@ -31,8 +31,19 @@ use crate::{offsets, sync};
 const ROUND_EVERY: Duration = Duration::from_millis(250);
 
 /// The promotions, by their topic and the time at which they began.
-type Promotions = BTreeMap<(TopicId, TimestampMs), Promotion>;
+type Promotions = BTreeMap<(TopicId, TimestampMs), Stages>;
 type Obstacles = BTreeMap<TopicId, String>;
+
+/// One promotion.
+#[derive(Default)]
+struct Stages {
+    closing: Closing,
+    /// Nothing but the last records is known to keep the mirror from opening.
+    may_close: bool,
+    /// That of the last attempt to close the source.
+    failure: Option<String>,
+    promotion: Promotion,
+}
 
 /// Runs for as long as the node does.
 pub(crate) async fn run(link: Rc<Link>) {
@@ -81,8 +92,6 @@ async fn round(
     }
     let topics: Vec<&SourceTopic> = found.iter().map(|(.., topic)| *topic).collect();
     let fences = fences(&source, &topics).await?;
-    let is_any_open = fences.iter().any(|fence| matches!(fence, Ok(None)));
-    let of_groups = if is_any_open { obstacle_of_groups(link, &source).await? } else { None };
     // A partition that was added before the fence has to be copied too.
     let now = source.metadata(Topics::Named(&names)).await?.topics;
     let questions = topics.iter().flat_map(|topic| {
@@ -94,7 +103,7 @@ async fn round(
     });
     let mut ends = log_ends(&source, &questions.collect::<Vec<_>>()).await?.into_iter();
     let (view, image, now_ms) = (offsets::leaders_view(link).await?, link.image(), steady_ms());
-    let (mut complete, mut ready) = (BTreeMap::new(), Vec::new());
+    let (mut caught_up, mut complete, mut ready) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
     for ((id, mirror, topic), fence) in found.into_iter().zip(fences) {
         let count = now
             .get(&topic.name)
@@ -110,25 +119,46 @@ async fn round(
             PartitionEnds { source, copy, stored: image.links().partition(log) }
         });
         let partitions = Vec::from_iter(partitions);
-        let promotion = promotions.entry((id, mirror.since_ms)).or_default();
-        let obstacle = obstacle_to_closing(&partitions).map(|obstacle| obstacle.to_string());
-        let fence = match (fence.transpose(), obstacle.or_else(|| of_groups.clone())) {
-            (Some(fence), _) => fence,
-            (None, None) => make_read_only(&source, &topic.name).await,
-            (None, Some(obstacle)) => {
-                *promotion = Promotion::default();
-                obstacles.insert(id, format!("{obstacle}, so the source stays open"));
-                continue;
-            }
+        let Stages { closing, may_close, failure, promotion } = promotions.entry((id, mirror.since_ms)).or_default();
+        let fence = match fence.transpose() {
+            Some(fence) => fence,
+            None => match closing.on_ends(&partitions).err().map(|it| it.to_string()).or_else(|| trouble(&view, id)) {
+                None if *may_close => {
+                    let fence = make_read_only(&source, &topic.name).await;
+                    // The next attempt needs new checks, unless it cannot close the source either.
+                    *may_close = matches!(fence, Ok(Fence::Unavailable));
+                    *failure = fence.as_ref().err().map(failure_to_close);
+                    fence
+                }
+                None => {
+                    caught_up.insert(id, topic.clone());
+                    obstacles.extend(failure.clone().map(|failure| (id, failure)));
+                    continue;
+                }
+                Some(obstacle) => {
+                    (*may_close, *promotion) = Default::default();
+                    obstacles.insert(id, stays_open(&obstacle));
+                    continue;
+                }
+            },
         };
         match fence.map(|fence| promotion.on_ends(fence, &partitions, now_ms)) {
-            Err(error) => _ = obstacles.insert(id, printable(format_args!("{error}; the link's user needs AlterConfigs there, or set {READ_ONLY_CONFIG}=true on the source's topic"))),
+            Err(error) => _ = obstacles.insert(id, failure_to_close(&error)),
             Ok(Next::Wait(obstacle)) => _ = obstacles.insert(id, obstacle.to_string()),
             Ok(Next::CopyOffsets) => _ = complete.insert(id, topic.clone()),
             Ok(Next::Open) => ready.push((id, mirror.since_ms)),
         }
     }
     open(link, &ready).await?;
+    if !caught_up.is_empty() {
+        // A failure must not hold up the topics whose sources are closed.
+        let found = Box::pin(obstacles_to_closing(link, &source, &caught_up)).await;
+        let found = found.unwrap_or_else(|error| caught_up.keys().map(|id| (*id, printable(&error))).collect());
+        for ((id, _), stages) in promotions.iter_mut().filter(|((id, _), _)| caught_up.contains_key(id)) {
+            stages.may_close = !found.contains_key(id);
+        }
+        obstacles.extend(found.into_iter().map(|(id, obstacle)| (id, stays_open(&obstacle))));
+    }
     if !complete.is_empty() {
         obstacles.extend(shortened(link, &source, &complete).await?);
     }
@@ -136,24 +166,50 @@ async fn round(
     if !whole.is_empty() {
         let copied = copy_the_rest(link, &source, whole, obstacles).await?;
         let finished = promotions.iter_mut().filter(|((id, _), _)| copied.contains(id));
-        finished.for_each(|(_, promotion)| promotion.on_offsets_copied());
+        finished.for_each(|(_, stages)| stages.promotion.on_offsets_copied());
     }
     Ok(())
 }
 
-/// Returns the reason why the offsets of groups could not be copied now.
-async fn obstacle_of_groups(link: &Link, source: &Cluster) -> Result<Option<String>, OperationError> {
-    if !link.config().has_groups {
-        return Ok(None);
+/// Describes the first trouble that the leaders of a mirror report.
+fn trouble(view: &BTreeMap<LogId, PartitionState>, topic: TopicId) -> Option<String> {
+    let mut states = view.range(LogId { topic, partition: 0 }..=LogId { topic, partition: i32::MAX });
+    states.find_map(|(log, state)| {
+        Some(format!("partition {} is {}", log.partition, state.trouble.as_ref()?.cause().name()))
+    })
+}
+
+fn stays_open(obstacle: &str) -> String {
+    format!("the source stays open: {obstacle}")
+}
+
+fn failure_to_close(error: &OperationError) -> String {
+    if !error.is_denied() {
+        return printable(error);
     }
+    printable(format_args!(
+        "{error}; the link's user needs AlterConfigs there, or set {READ_ONLY_CONFIG}=true on the source's topic"
+    ))
+}
+
+/// Returns the obstacles that these promotions would meet once their sources are closed, apart from those of single groups.
+async fn obstacles_to_closing(
+    link: &Link,
+    source: &Cluster,
+    topics: &BTreeMap<TopicId, SourceTopic>,
+) -> Result<Obstacles, OperationError> {
     let local = link.local.cluster().await?;
-    for (cluster, place) in [(source, "at the source"), (&local, "here")] {
-        let topics = cluster.metadata(Topics::Named(&[CONSUMER_OFFSETS])).await?.topics;
-        if topics.values().flat_map(|topic| &topic.partitions).any(|partition| partition.leader.is_none()) {
-            return Ok(Some(format!("a partition of {CONSUMER_OFFSETS} has no leader {place}")));
+    for (cluster, place) in
+        [(source, "at the source"), (&local, "here")].into_iter().filter(|_| link.config().has_groups)
+    {
+        let found = cluster.metadata(Topics::Named(&[CONSUMER_OFFSETS])).await?.topics;
+        if found.values().flat_map(|topic| &topic.partitions).any(|partition| partition.leader.is_none()) {
+            return Err(OperationError::NotYet(format!("a partition of {CONSUMER_OFFSETS} has no leader {place}")));
         }
     }
-    Ok(None)
+    let mut obstacles = shortened(link, source, topics).await?;
+    copy_settings(link, &mut topics.keys().copied().collect(), &mut obstacles).await?;
+    Ok(obstacles)
 }
 
 /// Returns the log end offset for each question about a current epoch; `None` if the leader does not answer.
@@ -197,6 +253,22 @@ async fn copy_the_rest(
     mut topics: BTreeSet<TopicId>,
     obstacles: &mut Obstacles,
 ) -> Result<BTreeSet<TopicId>, OperationError> {
+    let access = copy_settings(link, &mut topics, obstacles).await?;
+    let mut written = link.written.lock().await;
+    let copied = offsets::copy(link, source, &topics, &mut written, true).await?;
+    obstacles.extend(copied.incomplete.into_iter().filter(|(id, _)| topics.remove(id)));
+    for (id, remarks) in copied.remarks.into_iter().filter(|(id, _)| topics.contains(id)) {
+        publish(link, id, remarks, &access);
+    }
+    Ok(topics)
+}
+
+/// Copies the configs, ACLs and quotas, and moves the topics that this finds blocked to the `obstacles`.
+async fn copy_settings(
+    link: &Link,
+    topics: &mut BTreeSet<TopicId>,
+    obstacles: &mut Obstacles,
+) -> Result<CopiedAccess, OperationError> {
     let round = sync::run_round(link).await;
     let round = round.ok_or_else(|| OperationError::NotYet("the metadata leader is changing".to_owned()))?;
     let acls_missing = round
@@ -213,13 +285,7 @@ async fn copy_the_rest(
     {
         obstacles.extend(id.filter(|id| topics.remove(id)).map(|id| (id, trouble_of(finding).detail)));
     }
-    let mut written = link.written.lock().await;
-    let copied = offsets::copy(link, source, &topics, &mut written, true).await?;
-    obstacles.extend(copied.incomplete.into_iter().filter(|(id, _)| topics.remove(id)));
-    for (id, remarks) in copied.remarks.into_iter().filter(|(id, _)| topics.contains(id)) {
-        publish(link, id, remarks, &round.access);
-    }
-    Ok(topics)
+    Ok(round.access)
 }
 
 /// Logs the remarks on a topic, and keeps them for `link promote`.

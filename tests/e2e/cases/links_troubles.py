@@ -12,6 +12,7 @@ from harness.compaction import compact
 from harness.configs import config_values
 from harness.context import equal, eventually
 from harness.disks import give, layout, wait_for_offline
+from harness.link_logins import admit_link, link_with_login, login_file, secured_sites
 from harness.links import (
     CLEANER_OFF,
     OWN,
@@ -167,8 +168,9 @@ def a_transaction_stays_open(cx):
     equal(shows_trouble(west, topic, "OPEN_TRANSACTION", "transaction")["lag_records"], 2)
     equal([record.value for record in west.records(topic, isolation_level="read_uncommitted")], [b"before"])
     blocks_promote(west, topic)
-    # The source is closed, and still takes the marker.
-    equal(config_values(east, "topic", topic)[READ_ONLY], "true")
+    assert config_values(east, "topic", topic).get(READ_ONLY) != "true"
+    # A closed source still takes the marker.
+    commands.run(east, "topic", "set", topic, f"{READ_ONLY}=true")
     writer.commit_transaction(60)
     west.link("promote", topic)
     equal(west.values(topic), ["before", "open", "behind"])
@@ -393,6 +395,10 @@ def a_mirror_without_a_leader_is_not_promoted(cx):
     assert config_values(east, "topic", topic).get(READ_ONLY) != "true"
 
 
+def wait_for_obstacle(site, text):
+    eventually(lambda: any(text in (row.get("obstacle") or "") for row in site.status()["topics"]), site.status, 60)
+
+
 @case(**OWN)
 def a_source_stays_open_while_a_partition_lacks_its_leader(cx):
     east, west = Site(cx, "east"), Site(cx, "west")
@@ -407,7 +413,7 @@ def a_source_stays_open_while_a_partition_lacks_its_leader(cx):
     east.start()
     wait_for_offline(east.broker, topic, placed["second"])
     west.link("promote", topic, "--no-wait")
-    eventually(lambda: "so the source stays open" in str(west.status()["topics"]), west.status, 60)
+    wait_for_obstacle(west, "the source stays open: the source's leader")
     east.write(topic, "second", partition=min(placed["data"]))
     east.stop()
     second.with_name("unmounted").rename(second)
@@ -454,5 +460,43 @@ def a_source_stays_open_while_it_lacks_a_group_coordinator(cx):
     east.start()
     wait_for_offline(east.broker, "__consumer_offsets", lost)
     west.link("promote", topic, "--no-wait", "--despite-problems")
-    eventually(lambda: "no leader at the source, so the source stays open" in str(west.status()["topics"]), west.status, 60)
+    wait_for_obstacle(west, "stays open: a partition of __consumer_offsets has no leader at the source")
     east.write(topic, "second")
+
+
+@case(**OWN)
+def a_source_stays_open_if_it_has_overtaken_a_paused_mirror(cx):
+    east, west = linked(cx)
+    east.write(topic := east.topic(), "first")
+    wait_until_equal(east, west, topic)
+    west.link("pause", topic)
+    west.wait_for_state(topic, "PAUSED")
+    # It may take the fetch that was on its way.
+    for value in "second", "third", "fourth":
+        east.write(topic, value)
+    delete_before(east, topic, 4)
+    west.link("promote", topic, "--no-wait")
+    wait_for_obstacle(west, "the source stays open: partition 0 is stale or has missed")
+    east.write(topic, "fifth")
+
+
+@case(**OWN)
+def a_source_stays_open_while_its_acls_cannot_be_read(cx):
+    east, west = secured_sites(cx, "east", "west")
+    east.start()
+    admit_link(east)
+    commands.run(east, "acl", "add", "--user", "link", "--operation", "AlterConfigs", "--topic", "*")
+    link_with_login(west, east)
+    west.start()
+    east.write(topic := east.topic(), "first")
+    wait_until_equal(east, west, topic)
+    commands.run(east, "acl", "remove", "--user", "link", "--cluster", "--yes")
+    west.link("promote", topic, "--no-wait", "--despite-problems")
+    wait_for_obstacle(west, "the source stays open: the source's ACLs")
+    east.write(topic, "second")
+    west.security.add_user("operator")
+    for resource, operation in (["--cluster"], "Alter"), (["--topic", "*"], "Describe"):
+        commands.run(west, "acl", "add", "--user", "operator", "--operation", operation, *resource)
+    login = ["--client-config", login_file(west, "operator")]
+    said = west.link("failover", topic, "--dry-run", *login, bootstrap=west.security.bootstrap("SASL_SSL")).error
+    assert "the age of the records is not checked" in " ".join(said.split()), said

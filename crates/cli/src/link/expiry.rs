@@ -41,7 +41,14 @@ async fn expired(cluster: &Cluster, mirrors: &[&MirrorStatus]) -> Result<BTreeSe
     let known = cluster.metadata(Topics::All).await?.topics;
     let (mut limits_ms, mut wanted) = (BTreeMap::new(), BTreeMap::new());
     for (mirror, described) in mirrors.iter().zip(configs::describe(cluster, TOPIC, &names).await?) {
-        let (topic, effective) = (&mirror.topic, described.unwrap_or_default().effective);
+        let (topic, effective) = match described {
+            Ok(described) => (&mirror.topic, described.effective),
+            Err(error) => {
+                let (name, why) = (escaped(&mirror.topic.name), escaped(&error.to_string()));
+                print::remark(&format!("warning: topic `{name}`: the age of the records is not checked: {why}"));
+                continue;
+            }
+        };
         let deletes = effective.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"));
         let retention_ms = effective.get("retention.ms").and_then(|value| value.parse::<i64>().ok());
         if let Some(retention_ms) = retention_ms.filter(|ms| deletes && *ms >= 0) {

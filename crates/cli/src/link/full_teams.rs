@@ -43,6 +43,10 @@ async fn read(cluster: &Cluster, topics: &[&str]) -> Result<Vec<String>, Operati
     }
     let mut sentences = Vec::new();
     for (topic, found) in topics.iter().zip(configs::describe(cluster, TOPIC, topics).await?) {
+        // A config may give the topic to another team than its name does.
+        if found.is_err() {
+            print::remark(&format!("warning: topic `{}`: its team is not known without its configs", escaped(topic)));
+        }
         let own = found.unwrap_or_default().own;
         let Some(team) = all.of_topic(topic, &own) else { continue };
         let used = described.get(&*team.name).and_then(|described| described.used.get(LIMIT.name()));

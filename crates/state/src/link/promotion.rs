@@ -1,7 +1,7 @@
 //! The planned opening of one mirror, which loses no record.
 //!
 //! ```text
-//!   source closed ──▶ copy reaches its end ──▶ group offsets copied ──▶ the same ends once more ──▶ open
+//!   backlog copied ──▶ source closed ──▶ copy reaches its end ──▶ group offsets copied ──▶ the same ends once more ──▶ open
 //! ```
 
 use alloc::vec::Vec;
@@ -36,6 +36,14 @@ pub struct PartitionEnds<'a> {
     pub stored: &'a MirrorPartition,
 }
 
+/// A partition with a whole copy, and a leader on each side.
+struct Position {
+    end_offset: Offset,
+    high_watermark: Offset,
+    /// The copy was compared with the present leader of the source.
+    is_checked: bool,
+}
+
 /// The reason why a mirror does not open yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Obstacle {
@@ -47,6 +55,8 @@ pub enum Obstacle {
     NoLeader(PartitionIndex),
     /// The offsets that are left, in all partitions.
     Behind(i64),
+    /// The same for the offsets that an open source had when the promotion began.
+    Backlog(i64),
     Unchecked(PartitionIndex),
     SourceIsWritten,
 }
@@ -66,6 +76,14 @@ pub struct Promotion {
     /// The source's ends that the copy has reached, and the time since which they stand.
     ends: Option<(Vec<Offset>, TimestampMs)>,
     has_offsets: bool,
+}
+
+/// The first stage of a promotion. Neither cluster accepts records once the source is closed, so the copy first has to show
+/// that it can reach the source's end.
+#[derive(Debug, Clone, Default)]
+pub struct Closing {
+    /// By partition, the first end that the source has told. Its producers go on.
+    first_ends: Vec<Offset>,
 }
 
 impl Promotion {
@@ -97,14 +115,40 @@ impl Promotion {
     }
 }
 
-/// Returns the reason why a source that still accepts producers stays open: its promotion could not end, and neither cluster would
-/// accept records until then.
-pub fn obstacle_to_closing(partitions: &[PartitionEnds<'_>]) -> Option<Obstacle> {
-    (0..).zip(partitions).find_map(|(index, ends)| match (ends.source, ends.copy) {
-        (None, _) => Some(Obstacle::NoSourceLeader(index)),
-        (_, None) => Some(Obstacle::NoLeader(index)),
-        _ => None,
-    })
+impl Closing {
+    /// Takes one reading of all partitions, and returns the reason why the source stays open.
+    pub fn on_ends(&mut self, partitions: &[PartitionEnds<'_>]) -> Result<(), Obstacle> {
+        let (mut behind, mut unchecked) = (0_i64, None);
+        for (index, partition) in (0..).zip(partitions) {
+            let Position { end_offset, high_watermark, is_checked } = partition.position(index)?;
+            if self.first_ends.len() == index as usize {
+                self.first_ends.push(end_offset);
+            }
+            // The source may have been truncated since.
+            let wanted = end_offset.min(self.first_ends[index as usize]);
+            behind = behind.saturating_add(wanted.saturating_sub(high_watermark).max(0));
+            unchecked = unchecked.or((!is_checked).then_some(index));
+        }
+        match unchecked {
+            _ if behind > 0 => Err(Obstacle::Backlog(behind)),
+            Some(index) => Err(Obstacle::Unchecked(index)),
+            None => Ok(()),
+        }
+    }
+}
+
+impl PartitionEnds<'_> {
+    fn position(&self, index: PartitionIndex) -> Result<Position, Obstacle> {
+        if self.stored.diverged_at.is_some() {
+            return Err(Obstacle::Diverged(index));
+        }
+        if (self.stored.is_stale || self.stored.missed_offsets > 0) && upheld(Rule::PromotionNeedsAWholeCopy) {
+            return Err(Obstacle::Incomplete(index));
+        }
+        let (source_epoch, end_offset) = self.source.ok_or(Obstacle::NoSourceLeader(index))?;
+        let (high_watermark, checked_epoch) = self.copy.ok_or(Obstacle::NoLeader(index))?;
+        Ok(Position { end_offset, high_watermark, is_checked: checked_epoch == Some(source_epoch) })
+    }
 }
 
 fn reached_ends(fence: Fence, partitions: &[PartitionEnds<'_>]) -> Result<Vec<Offset>, Obstacle> {
@@ -112,19 +156,10 @@ fn reached_ends(fence: Fence, partitions: &[PartitionEnds<'_>]) -> Result<Vec<Of
         return Err(Obstacle::FenceIsPending);
     }
     let (mut ends, mut behind, mut unchecked) = (Vec::new(), 0_i64, None);
-    for (index, PartitionEnds { source, copy, stored }) in (0..).zip(partitions) {
-        if stored.diverged_at.is_some() {
-            return Err(Obstacle::Diverged(index));
-        }
-        if (stored.is_stale || stored.missed_offsets > 0) && upheld(Rule::PromotionNeedsAWholeCopy) {
-            return Err(Obstacle::Incomplete(index));
-        }
-        let (source_epoch, end_offset) = source.ok_or(Obstacle::NoSourceLeader(index))?;
-        let (high_watermark, checked_epoch) = copy.ok_or(Obstacle::NoLeader(index))?;
+    for (index, partition) in (0..).zip(partitions) {
+        let Position { end_offset, high_watermark, is_checked } = partition.position(index)?;
         behind = behind.saturating_add(end_offset.saturating_sub(high_watermark).max(0));
-        if (checked_epoch != Some(source_epoch) || high_watermark > end_offset)
-            && upheld(Rule::PromotionWaitsForTheCheck)
-        {
+        if (!is_checked || high_watermark > end_offset) && upheld(Rule::PromotionWaitsForTheCheck) {
             unchecked.get_or_insert(index);
         }
         ends.push(end_offset);
@@ -147,6 +182,10 @@ impl fmt::Display for Obstacle {
             Obstacle::Behind(offsets) => {
                 write!(f, "{offsets} offsets are not copied yet; stop the producers, and let their transactions end")
             }
+            Obstacle::Backlog(offsets) => write!(
+                f,
+                "{offsets} offsets are not copied yet; if that lasts, look for an open transaction or missing replicas at the source"
+            ),
             Obstacle::Unchecked(index) => write!(f, "partition {index} is being compared with its source's leader"),
             Obstacle::SourceIsWritten => write!(f, "the source's end has to stand still for {} s", QUIET_MS / 1000),
         }

@@ -308,11 +308,19 @@ fn a_downgrade_waits_for_mirrors_and_read_only_topics_and_drops_the_rest() {
 }
 
 #[test]
-fn a_source_stays_open_until_each_partition_has_both_leaders() {
-    let stored = MirrorPartition::default();
-    let behind = PartitionEnds { source: Some((0, 9)), copy: Some((3, None)), stored: &stored };
-    assert_eq!(obstacle_to_closing(&[behind, behind]), None);
-    let without_source = PartitionEnds { source: None, ..behind };
-    assert_eq!(obstacle_to_closing(&[behind, without_source]), Some(Obstacle::NoSourceLeader(1)));
-    assert_eq!(obstacle_to_closing(&[PartitionEnds { copy: None, ..behind }, behind]), Some(Obstacle::NoLeader(0)));
+fn a_source_stays_open_until_the_copy_has_reached_its_first_ends() {
+    let (stored, mut closing) = (MirrorPartition::default(), Closing::default());
+    let at = |end, copied| PartitionEnds { source: Some((0, end)), copy: Some((copied, Some(0))), stored: &stored };
+    assert_eq!(
+        closing.on_ends(&[at(9, 3), PartitionEnds { source: None, ..at(5, 5) }]),
+        Err(Obstacle::NoSourceLeader(1))
+    );
+    assert_eq!(closing.on_ends(&[PartitionEnds { copy: None, ..at(9, 3) }, at(5, 5)]), Err(Obstacle::NoLeader(0)));
+    assert_eq!(closing.on_ends(&[at(20, 3), at(5, 4)]), Err(Obstacle::Backlog(7)));
+    assert_eq!(closing.on_ends(&[at(30, 9), at(8, 5)]), Ok(()), "producers go on");
+    assert_eq!(closing.on_ends(&[at(30, 9), at(4, 4)]), Ok(()), "the source was truncated");
+    let other_leader = PartitionEnds { source: Some((1, 8)), ..at(8, 5) };
+    assert_eq!(closing.on_ends(&[at(30, 9), other_leader]), Err(Obstacle::Unchecked(1)));
+    let overtaken = MirrorPartition { missed_offsets: 1, ..MirrorPartition::default() };
+    assert_eq!(closing.on_ends(&[PartitionEnds { stored: &overtaken, ..at(30, 30) }]), Err(Obstacle::Incomplete(0)));
 }
