@@ -32,6 +32,27 @@ impl<'a> Chain<'a> {
         }
     }
 
+    /// Returns the last entry, and the time of the first point that it keeps.
+    pub async fn last_with_first_time(&self) -> Result<(Entry, i64), Error> {
+        let mut last = self.last().await?.entry;
+        loop {
+            let number = last.head.first_point_number;
+            if number == 0 || last.head.newest_number.is_none() {
+                let first_ms = last.oldest_base_ms.unwrap_or_default();
+                return Ok((last, first_ms));
+            }
+            let cause = match self.journal.read(number).await {
+                Ok(first) => return Ok((last, first.entry.head.time_ms)),
+                Err(cause) => cause,
+            };
+            // The point may have expired meanwhile.
+            last = self.last().await?.entry;
+            if last.head.first_point_number <= number {
+                return Err(self.broken(number, cause).await);
+            }
+        }
+    }
+
     /// Returns the last number, and the last entry that can be read.
     pub(crate) async fn last_readable(&self) -> Result<(u64, StoredEntry), Error> {
         let number = self.journal.last_number().await?;

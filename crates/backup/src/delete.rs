@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::backup::expired_backups;
-use chronik_tier::backup::{Inventory, Purpose, Repository, Summary, Topic};
+use chronik_tier::backup::{BackupError, Inventory, Purpose, Repository, Summary, Topic};
 use chronik_units::text::harmless;
 use chronik_units::time::now_ms;
 
@@ -17,35 +17,98 @@ mod histories;
 
 const CLOCK_SKEW_MS_MAX: i64 = 60_000;
 
+/// The backups that a command is to delete.
+pub struct Choice {
+    pub ids: Vec<String>,
+    retention: Option<Retention>,
+}
+
+/// The rule that has chosen backups, and those that it has kept.
+struct Retention {
+    keep: usize,
+    before_ms: i64,
+    kept: Vec<String>,
+}
+
 /// Deletes the backups under a lease on the store, and returns the deleted chunks.
-pub async fn run(repository: &Repository, ids: &[String], observer: &dyn Observer) -> Result<Inventory, Error> {
+pub(crate) async fn run(repository: &Repository, ids: &[String], observer: &dyn Observer) -> Result<Inventory, Error> {
     let deletion = async { Ok(repository.delete(ids).await?) };
     with_lease(repository, Purpose::Delete, Box::pin(deletion), observer).await
 }
 
-/// Returns the IDs, if the store has all of these backups.
-pub async fn named(repository: &Repository, wanted: &[String]) -> Result<Vec<String>, Error> {
+impl Choice {
+    /// Deletes the backups and returns their chunks. It takes those out of `ids` that are needed because a kept one has gone since.
+    pub async fn delete(&mut self, repository: &Repository, observer: &dyn Observer) -> Result<Inventory, Error> {
+        let deletion = async {
+            self.narrow(repository, observer).await?;
+            check_base(repository).await?;
+            Ok(repository.delete(&self.ids).await?)
+        };
+        with_lease(repository, Purpose::Delete, Box::pin(deletion), observer).await
+    }
+
+    /// Returns the chunks that [`Choice::delete`] would delete.
+    pub async fn plan(&mut self, repository: &Repository, observer: &dyn Observer) -> Result<Inventory, Error> {
+        self.narrow(repository, observer).await?;
+        check_base(repository).await?;
+        Ok(repository.unused_without(&self.ids).await?)
+    }
+
+    async fn narrow(&mut self, repository: &Repository, observer: &dyn Observer) -> Result<(), Error> {
+        let Some(Retention { keep, before_ms, kept }) = &self.retention else { return Ok(()) };
+        let present = BTreeSet::from_iter(repository.ids().await?);
+        if kept.iter().any(|id| !present.contains(id)) {
+            let still_expired = Box::pin(expired(repository, *keep, *before_ms, observer)).await?.ids;
+            self.ids.retain(|id| still_expired.contains(id));
+        }
+        Ok(())
+    }
+}
+
+/// The chunks of a lost manifest only seem unused.
+async fn check_base(repository: &Repository) -> Result<(), Error> {
+    let Some(id) = Chain::new(repository).last_readable().await?.1.entry.head.base_id else { return Ok(()) };
+    match repository.check_exists(&id).await {
+        Err(BackupError::Missing(key)) => Err(Error::Journal {
+            what: format!("the store lacks {key}, the manifest of the journal's base, so its chunks seem unused"),
+            fix: "put it back, or let the journal make a new base, or switch the continuous backup off and delete \
+                      backups/journal in the store",
+        }),
+        checked => Ok(checked?),
+    }
+}
+
+/// Chooses the backups with these IDs, if the store has all of them.
+pub async fn named(repository: &Repository, wanted: &[String]) -> Result<Choice, Error> {
     let ids = repository.ids().await?;
+    if let Some(id) = wanted.iter().find(|id| !ids.contains(id)) {
+        return Err(no_backup(repository, id));
+    }
     for id in wanted {
-        if let Ok(Summary { journal_number: Some(number), journal_id, .. }) = repository.summary(id).await
+        let summary = match repository.summary(id).await {
+            Err(BackupError::Store(error)) => return Err(error.into()),
+            // An unreadable one serves no point.
+            read => read.unwrap_or_default(),
+        };
+        if let Some(number) = summary.journal_number
             && let (1.., last) = Chain::new(repository).last_readable().await?
-            && last.entry.head.owns_base(journal_id)
+            && last.entry.head.owns_base(summary.journal_id)
             && last.entry.head.needs_base(number)
         {
             let fix = "lower `backup.keep`, or switch the continuous backup off and delete backups/journal in the store first";
             return Err(Error::Journal { what: format!("the journal needs backup {id} as a base"), fix });
         }
     }
-    wanted.iter().find(|id| !ids.contains(id)).map_or(Ok(wanted.to_vec()), |id| Err(no_backup(repository, id)))
+    Ok(Choice { ids: wanted.to_vec(), retention: None })
 }
 
-/// Returns the IDs of the backups from before `before_ms`, without the `keep` newest of each cluster and choice of topics.
+/// Chooses the backups from before `before_ms`, without the `keep` newest of each cluster and choice of topics.
 pub async fn expired(
     repository: &Repository,
     keep: usize,
     before_ms: i64,
     observer: &dyn Observer,
-) -> Result<Vec<String>, Error> {
+) -> Result<Choice, Error> {
     let mut summaries = Catalogue::load(repository).await?.complete()?;
     // A journal expires its own bases.
     let is_base = |summary: &Summary| summary.journal_number.is_some();
@@ -62,7 +125,11 @@ pub async fn expired(
         spare_last_whole(repository, &summaries, &mut expired, observer).await?;
         Box::pin(histories::spare_diverged(repository, &summaries, &mut expired, observer)).await?;
     }
-    Ok(expired.into_iter().map(|index| summaries[index].id.clone()).collect())
+    let ids = |is_expired| {
+        let chosen = (0..summaries.len()).filter(|index| expired.contains(index) == is_expired);
+        chosen.map(|index| summaries[index].id.clone()).collect()
+    };
+    Ok(Choice { ids: ids(true), retention: Some(Retention { keep, before_ms, kept: ids(false) }) })
 }
 
 /// Takes the backups out of the `expired` indexes that precede a restore which the newest one of their job has found unfinished.

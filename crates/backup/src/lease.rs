@@ -13,8 +13,8 @@ use crate::progress::Observer;
 /// An interrupted task waits so long for the lease that it has asked for, to release it.
 const ACQUIRE_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Runs `work` under a lease, which is also released after an interruption. That of a deletion stays if the store has not answered
-/// one of its requests: the next backup may write a chunk with the same key.
+/// Runs `work` under a lease, which is also released after an interruption. It stays while a change may still take effect: a late
+/// deletion could hit a chunk of the next backup, and a late manifest could name chunks that a deletion has found unused.
 pub(crate) async fn with_lease<T>(
     repository: &Repository,
     purpose: Purpose,
@@ -33,17 +33,22 @@ pub(crate) async fn with_lease<T>(
         }
         acquired = &mut acquiring => acquired?,
     };
-    let unanswered = repository.store.unanswered_deletions();
+    let unsettled = repository.store.unsettled_changes();
     let result = tokio::select! {
         biased;
         error = lease.keep() => Err(error.into()),
         () = interrupted => Err(Error::Interrupted),
         result = work => result,
     };
-    if matches!(purpose, Purpose::Delete) && repository.store.unanswered_deletions() > unanswered {
-        observer.remark("note: the store has not answered a deletion and may still carry it out, so `backup create` and the bases of a journal wait ten minutes");
-    } else {
-        lease.release().await;
+    match purpose {
+        _ if repository.store.unsettled_changes() == unsettled => lease.release().await,
+        Purpose::Delete => observer.remark(
+            "note: the store has not answered a deletion and may still carry it out, so `backup create` and the bases of a \
+             journal wait ten minutes",
+        ),
+        Purpose::Create => {
+            observer.remark("note: the store may still show the manifest later, so deletions of backups wait ten minutes");
+        }
     }
     result
 }

@@ -9,10 +9,14 @@ use crate::catalogue::Catalogue;
 use crate::error::Error;
 use crate::progress::Observer;
 
-/// The newest saved state of each topic by its ID, after the ID of its backup. A topic that was deleted and created again has
-/// another ID, or other batches.
 #[derive(Default)]
-pub(super) struct Earlier(BTreeMap<String, (String, Topic)>);
+pub(super) struct Earlier {
+    /// The newest saved state of each topic by its ID, after the ID of its backup. A topic that was deleted and created again has
+    /// another ID, or other batches.
+    topics: BTreeMap<String, (String, Topic)>,
+    /// The backups in the store whose records the cluster is known to have lost.
+    diverged: BTreeSet<String>,
+}
 
 impl Earlier {
     pub(super) async fn load(repository: &Repository, new: &Summary, observer: &dyn Observer) -> Result<Self, Error> {
@@ -32,19 +36,27 @@ impl Earlier {
                 Err(error) => observer.remark(&harmless(&format!("warning: {error}"))),
             }
         }
-        Ok(Earlier(topics))
+        let own = summaries.iter().filter(|summary| summary.cluster_id == new.cluster_id);
+        let noted = BTreeSet::from_iter(own.flat_map(|summary| &summary.diverges_from));
+        let diverged = summaries.iter().map(|summary| &summary.id).filter(|id| noted.contains(id)).cloned().collect();
+        Ok(Earlier { topics, diverged })
     }
 
     pub(super) fn topic(&self, id: &str) -> Option<&Topic> {
-        self.0.get(id).map(|(_, topic)| topic)
+        self.topics.get(id).map(|(_, topic)| topic)
     }
 
-    /// Names the backups with records that these topics have lost.
-    pub(super) fn warn_of_lost<'a>(&self, topics: impl Iterator<Item = &'a Topic>, observer: &dyn Observer) {
+    /// Names the backups with records that these topics have lost. Returns their IDs, and those that earlier backups have noted.
+    pub(super) fn warn_of_lost<'a>(
+        &self,
+        topics: impl Iterator<Item = &'a Topic>,
+        observer: &dyn Observer,
+    ) -> Vec<String> {
         let mut by_backup = BTreeMap::<&String, BTreeSet<&str>>::new();
-        for (topic, (backup, _)) in topics.filter_map(|topic| Some((topic, self.0.get(&topic.id)?))) {
+        for (topic, (backup, _)) in topics.filter_map(|topic| Some((topic, self.topics.get(&topic.id)?))) {
             by_backup.entry(backup).or_default().insert(&topic.name);
         }
+        let ids = BTreeSet::from_iter(by_backup.keys().copied().chain(&self.diverged)).into_iter().cloned().collect();
         for (id, names) in by_backup {
             observer.remark(&harmless(&format!(
                 "warning: backup {id} has records of {} that the cluster lacks: it has lost them, or runs on an older disk or a \
@@ -52,5 +64,6 @@ impl Earlier {
                 listed("topic", &Vec::from_iter(names))
             )));
         }
+        ids
     }
 }

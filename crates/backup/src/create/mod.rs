@@ -118,7 +118,7 @@ async fn create(
         let sizes = || copies.iter().flatten().map(|copy| copy.estimated_bytes);
         let puts = 1 + sizes().map(|bytes| bytes.div_ceil(CHUNK_BYTES as u64)).sum::<u64>();
         let upload_bytes = sizes().sum::<u64>() + manifest.encode().len() as u64;
-        let lists = (destination.inventory.len() as u64 + puts).div_ceil(1000);
+        let lists = 1 + (destination.inventory.len() as u64 + puts).div_ceil(1000);
         let reads = || copies.iter().flatten().flat_map(|copy| &copy.partition.chunks).filter(|_| verifies);
         let (gets, download_bytes) = (reads().count() as u64, reads().map(|chunk| chunk.size_bytes).sum());
         return Ok(Some(Outcome::Planned { manifest, puts, upload_bytes, lists, gets, download_bytes }));
@@ -140,7 +140,7 @@ async fn create(
     let checks = stream::iter(copied).map(|copy| Box::pin(PartitionCopy::confirm(copy)));
     let confirmed: Vec<Option<PartitionCopy>> = checks.buffer_unordered(parallel).try_collect().await?;
     let lost = confirmed.iter().flatten().filter(|copy| copy.has_lost_records).map(|copy| copy.source.topic);
-    earlier.warn_of_lost(lost, observer);
+    manifest.summary.diverges_from = earlier.warn_of_lost(lost, observer);
     complete(&mut manifest, confirmed.into_iter().flatten().collect(), observer);
     Box::pin(tombstones::check(&mut manifest, &missed, compacted_for, cluster, observer)).await;
     repository.commit(&manifest).await?;

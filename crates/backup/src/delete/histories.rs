@@ -11,6 +11,9 @@ use crate::divergence::{Ends, diverged, ends_of, remove_logs};
 use crate::error::Error;
 use crate::progress::Observer;
 
+/// By the ID of a topic, its name and the index of its newest old backup.
+type LastBackups = BTreeMap<String, (String, usize)>;
+
 /// The backups that replace each other, by their indexes in `summaries`.
 struct Series<'a> {
     repository: &'a Repository,
@@ -27,18 +30,46 @@ pub(super) async fn spare_diverged(
     expired: &mut BTreeSet<usize>,
     observer: &dyn Observer,
 ) -> Result<(), Error> {
+    let mut compared = Vec::new();
     for series in BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series())) {
         let members = (0..summaries.len()).filter(|index| summaries[*index].series() == series).collect();
-        Series { repository, summaries, members, observer }.spare(expired).await?;
+        let series = Series { repository, summaries, members, observer };
+        compared.push((series.spare(expired).await?, series));
+    }
+    spare_noted(summaries, expired, observer);
+    for (last_backups, series) in compared {
+        series.warn_of_last_backups(last_backups, expired).await?;
     }
     Ok(())
 }
 
+/// Spares the backups in which a later one has found lost records, and the newest with that note, which may be the only proof.
+fn spare_noted(summaries: &[Summary], expired: &mut BTreeSet<usize>, observer: &dyn Observer) {
+    let notes = summaries.iter().enumerate().flat_map(|(index, it)| it.diverges_from.iter().map(move |id| (id, index)));
+    let newest_notes = BTreeMap::from_iter(notes);
+    for (index, summary) in summaries.iter().enumerate() {
+        let Some(later) = newest_notes.get(&summary.id) else { continue };
+        expired.remove(later);
+        if expired.remove(&index) {
+            warn_of_spared(summary, &summaries[*later], observer);
+        }
+    }
+}
+
+fn warn_of_spared(spared: &Summary, later: &Summary, observer: &dyn Observer) {
+    observer.remark(&harmless(&format!(
+        "warning: backup {0} stays, because it has records that backup {1} lacks: the cluster has lost them, or a copy of its \
+         disk has made one of the two. To give them up, run `backup delete {0}`",
+        spared.id, later.id
+    )));
+}
+
 impl Series<'_> {
-    async fn spare(&self, expired: &mut BTreeSet<usize>) -> Result<(), Error> {
-        let Some(&newest) = self.members.iter().rfind(|index| !expired.contains(index)) else { return Ok(()) };
-        // By the ID of a topic, its name and its newest old backup.
-        let (mut old, mut last_backups) = (Vec::new(), BTreeMap::new());
+    async fn spare(&self, expired: &mut BTreeSet<usize>) -> Result<LastBackups, Error> {
+        let (mut old, mut last_backups) = (Vec::new(), LastBackups::new());
+        let Some(&newest) = self.members.iter().rfind(|index| !expired.contains(index)) else {
+            return Ok(last_backups);
+        };
         for &index in self.members.iter().filter(|index| expired.contains(index)) {
             let manifest = self.manifest(index).await?;
             old.push((index, ends_of(&manifest.contents.topics)));
@@ -63,10 +94,10 @@ impl Series<'_> {
             }
             if !diverged(&of_next, &[&ends], self.repository).await?.is_empty() {
                 expired.retain(|other| ![index, next].contains(other));
-                self.warn_of_spared(index, next);
+                warn_of_spared(&self.summaries[index], &self.summaries[next], self.observer);
             }
         }
-        self.warn_of_last_backups(last_backups, expired).await
+        Ok(last_backups)
     }
 
     /// Spares the newest of the `old` backups that the `later` one with its `topics` does not continue, and goes on with that.
@@ -83,23 +114,15 @@ impl Series<'_> {
             unproven = found.into_iter().map(|position| unproven[position]).collect();
             let Some(&(spared, _)) = unproven.pop() else { return Ok(()) };
             expired.remove(&spared);
-            self.warn_of_spared(spared, later);
+            warn_of_spared(&self.summaries[spared], &self.summaries[later], self.observer);
             (later, topics) = (spared, Cow::Owned(self.manifest(spared).await?.contents.topics));
         }
-    }
-
-    fn warn_of_spared(&self, spared: usize, later: usize) {
-        self.observer.remark(&harmless(&format!(
-            "warning: backup {0} stays, because it has records that backup {1} lacks: the cluster has lost them, or a copy of its \
-             disk has made one of the two. To give them up, run `backup delete {0}`",
-            self.summaries[spared].id, self.summaries[later].id
-        )));
     }
 
     /// No backup tells the deletion of a topic from its loss, so its backups expire.
     async fn warn_of_last_backups(
         &self,
-        mut last_backups: BTreeMap<String, (String, usize)>,
+        mut last_backups: LastBackups,
         expired: &BTreeSet<usize>,
     ) -> Result<(), Error> {
         last_backups.retain(|_, (_, index)| expired.contains(index));

@@ -3,7 +3,7 @@
 use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_state::backup::journal::Head;
 use chronik_state::backup::reach::Shortfall;
-use chronik_tier::backup::{Manifest, Repository, Summary, Topic};
+use chronik_tier::backup::{BackupError, Manifest, Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
 use futures_util::{StreamExt, stream};
@@ -111,6 +111,8 @@ pub(super) async fn warn_of_deleted(
     let (Some(oldest), false) = (bases.first(), names.is_empty()) else { return Ok(()) };
     let is_wanted = |topic: &Topic| Patterns::new(names).covers(&topic.name) && !is_registry(topic);
     let read = async |base: &Summary| match repository.manifest(&base.id).await {
+        // It has expired after the listing.
+        Err(BackupError::Missing(_)) => Ok(Vec::new()),
         Err(error) if is_damage(&error) => {
             observer.remark(&harmless(&format!(
                 "warning: base {} may have a deleted topic, and cannot be read: {error}",

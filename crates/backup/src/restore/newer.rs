@@ -254,7 +254,7 @@ pub(super) async fn warn_of_earlier(
     let (has_pattern, mut has_longer) = (wanted.iter().any(|name| is_pattern(name)), false);
     let empty = chosen.contents.topics.iter().filter(|topic| !wanted.is_empty() && !has_records(topic));
     let mut empty_ids = BTreeSet::from_iter(empty.map(|topic| topic.id.clone()));
-    let mut compared = Vec::new();
+    let (mut compared, mut noted) = (Vec::new(), BTreeSet::from_iter(&chosen.summary.diverges_from));
     for summary @ Summary { id, cluster_id, .. } in earlier.take(EARLIER_BACKUPS_MAX) {
         let Ok(backup) = repository.manifest(id).await else { continue };
         let emptied = backup.contents.topics.iter().filter(|topic| has_records(topic) && empty_ids.remove(&topic.id));
@@ -268,6 +268,7 @@ pub(super) async fn warn_of_earlier(
             !is_same_job && log.end_offset < end_offset
         });
         compared.push((id, ends));
+        noted.extend(&summary.diverges_from);
         if is_longer {
             has_longer = true;
             warn(format!(
@@ -292,7 +293,10 @@ pub(super) async fn warn_of_earlier(
         }
     }
     let ends = Vec::from_iter(compared.iter().map(|(_, ends)| ends));
-    match Box::pin(diverged(&chosen.contents.topics, &ends, repository)).await.map(|found| found.first().copied()) {
+    let found = Box::pin(diverged(&chosen.contents.topics, &ends, repository)).await;
+    // A note does not tell its topics.
+    let noted = compared.iter().position(|(id, _)| Patterns::new(wanted).covers("*") && noted.contains(id));
+    match found.map(|found| found.first().copied().into_iter().chain(noted).min()) {
         Ok(Some(position)) if !has_longer => {
             let (id, own) = (compared[position].0, &chosen.summary.id);
             warn(format!("backups {id} and {own} {DIVERGED}. To restore the earlier one, add --backup {id}"));

@@ -163,7 +163,7 @@ pub(crate) struct DeleteArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub(super) keep: Option<u16>,
     /// Delete only backups from before this time: 2026-12-20, or -30d
-    #[arg(long, value_name = "TIME", value_parser = time::parse_argument, allow_hyphen_values = true)]
+    #[arg(long, value_name = "TIME", value_parser = time_before, allow_hyphen_values = true)]
     pub(super) before: Option<i64>,
     /// Show what would be deleted
     #[arg(long)]
@@ -270,6 +270,14 @@ fn part_of(parts: &'static [Part]) -> impl TypedValueParser<Value = Part> {
 
 fn written_time(text: &str) -> Result<(i64, String), String> {
     Ok((time::parse_argument(text)?, text.to_owned()))
+}
+
+/// `find -mtime +30` means the past, and `+30d` would choose all backups.
+fn time_before(text: &str) -> Result<i64, String> {
+    match text.trim().strip_prefix('+') {
+        Some(age) => Err(format!("that time lies in the future; for the backups older than {age}, write -{age}")),
+        None => time::parse_argument(text),
+    }
 }
 
 fn duration_ms(text: &str) -> Result<i64, &'static str> {

@@ -180,13 +180,9 @@ pub(super) fn report_verdict(arguments: &VerifyArguments, verdict: Verdict) -> E
 /// Names the times between which the journal has points, if the store has one.
 pub(super) async fn remark_on_points(repository: &Repository) -> Result<(), Error> {
     let chain = Chain::new(repository);
-    let last = chain.last().await?.entry;
+    let (last, first_ms) = chain.last_with_first_time().await?;
     if last.head.newest_number.is_some() {
         dispute::warn(repository, &Terminal).await?;
-        let first_ms = match last.head.first_point_number {
-            0 => last.oldest_base_ms.unwrap_or_default(),
-            number => chain.read(number).await?.entry.head.time_ms,
-        };
         let (owner, first, newest) = (escaped(&last.head.cluster_id), rfc3339(first_ms), rfc3339(last.head.newest_ms));
         print::remark(&format!("the journal of cluster {owner} has points from {first} to {newest}"));
     }

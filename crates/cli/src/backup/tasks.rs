@@ -134,7 +134,7 @@ pub(super) async fn verify(arguments: &VerifyArguments, repository: &Repository)
 }
 
 pub(super) async fn delete(arguments: &DeleteArguments, repository: &Repository) -> Result<Exit, Failure> {
-    let ids = match &arguments.backups[..] {
+    let mut choice = match &arguments.backups[..] {
         [] => {
             delete::expired(
                 repository,
@@ -147,18 +147,21 @@ pub(super) async fn delete(arguments: &DeleteArguments, repository: &Repository)
         wanted => delete::named(repository, wanted).await?,
     };
     let (report, chunks) = if arguments.dry_run {
-        let chunks = repository.unused_without(&ids).await?;
-        let requests = repository.store.deletion_requests(ids.len()) + repository.store.deletion_requests(chunks.len());
+        let chunks = choice.plan(repository, &Terminal).await?;
+        let requests =
+            repository.store.deletion_requests(choice.ids.len()) + repository.store.deletion_requests(chunks.len());
         (Report::new("would be deleted").planning_lease().planning(Operation::Delete, requests as u64, 0), chunks)
     } else {
-        if !arguments.yes && !ids.is_empty() {
-            let names: Vec<&str> = ids.iter().map(String::as_str).collect();
+        if !arguments.yes && !choice.ids.is_empty() {
+            let names: Vec<&str> = choice.ids.iter().map(String::as_str).collect();
             confirm_in(&format!("store {}", repository.store.url()), &format!("delete {}", listed("backup", &names)))?;
         }
-        (Report::new("deleted"), delete::run(repository, &ids, &Terminal).await?)
+        (Report::new("deleted"), choice.delete(repository, &Terminal).await?)
     };
-    let report =
-        report.with("backups", ids).with("chunks", chunks.len()).with("freed_bytes", chunks.values().sum::<u64>());
+    let report = report
+        .with("backups", choice.ids)
+        .with("chunks", chunks.len())
+        .with("freed_bytes", chunks.values().sum::<u64>());
     report.print(arguments.offline.common.output.output);
     Ok(Exit::Done)
 }

@@ -69,7 +69,7 @@ impl<'a> Lease<'a> {
         let store = self.store.with_patience(RELEASE_PATIENCE);
         let valid = (LEASE_DURATION.as_secs() / RENEWAL_INTERVAL.as_secs()) as usize;
         for key in [&self.key].into_iter().chain(self.replaced.iter().rev().take(valid)) {
-            if store.delete(key).await.is_err_and(|error| error.kind == ErrorKind::Forbidden) {
+            if store.delete(key).await.is_err_and(|error| error.kind != ErrorKind::Unavailable) {
                 let _ = store.put(&format!("{key}{ENDED}"), Bytes::new()).await;
             }
         }
@@ -77,7 +77,7 @@ impl<'a> Lease<'a> {
 
     async fn renew(&mut self) -> Result<(), StoreError> {
         match self.store.put(&self.key, Bytes::new()).await {
-            Err(error) if error.kind == ErrorKind::Forbidden => {
+            Err(error) if !matches!(error.kind, ErrorKind::Unavailable | ErrorKind::Full) => {
                 let key = new_key(&self.prefix);
                 self.store.put(&key, Bytes::new()).await?;
                 self.replaced.push(std::mem::replace(&mut self.key, key));

@@ -1,6 +1,7 @@
 //! The objects of all backups in one store. Objects of other programs are neither read nor deleted.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -15,6 +16,10 @@ pub(super) const DATA: &str = "backups/data";
 const SUMMARY_BYTES: u64 = 4096;
 /// A manifest can have many MiB.
 const PARALLEL_MANIFESTS: usize = 8;
+
+/// The listings, with a pause between them, in which a new manifest may be missing before its lease has to protect it.
+const LISTINGS_MAX: usize = 30;
+const LISTING_PAUSE: Duration = Duration::from_secs(1);
 
 /// The sizes of chunks by their keys.
 pub type Inventory = BTreeMap<String, u64>;
@@ -79,7 +84,17 @@ impl Repository {
         let heads = unlisted
             .map(|key| async move { self.store.head(&key).await.map(drop).map_err(|error| missing(&key, error)) });
         heads.buffer_unordered(self.store.concurrency()).try_collect::<()>().await?;
-        Ok(self.store.put_new(&manifest_key(&manifest.summary.id), manifest.encode().into()).await?)
+        let (key, change) = (manifest_key(&manifest.summary.id), self.store.begin_change());
+        let written = self.store.put_new(&key, manifest.encode().into()).await;
+        // A deletion takes the chunks of a manifest that it does not see.
+        let is_settled = match &written {
+            Ok(()) => self.wait_until_listed(&key).await,
+            Err(error) => error.kind != ErrorKind::Unavailable,
+        };
+        if is_settled {
+            change.settle();
+        }
+        Ok(written?)
     }
 
     pub async fn inventory(&self) -> Result<Inventory, StoreError> {
@@ -133,6 +148,18 @@ impl Repository {
         self.store.delete_all(&unused.keys().cloned().collect::<Vec<_>>()).await?;
         self.store.delete_unfinished(ROOT, LEASE_DURATION).await?;
         Ok(unused)
+    }
+
+    /// Returns whether a listing has shown the manifest.
+    async fn wait_until_listed(&self, key: &str) -> bool {
+        for _ in 0..LISTINGS_MAX {
+            let Ok(objects) = self.store.list(MANIFESTS).await else { break };
+            if objects.iter().any(|object| object.key == key) {
+                return true;
+            }
+            tokio::time::sleep(LISTING_PAUSE).await;
+        }
+        false
     }
 
     async fn read(&self, key: &str) -> Result<Bytes, BackupError> {

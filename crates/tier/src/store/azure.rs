@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use object_store::azure::{AzureConfigKey as Key, MicrosoftAzure, MicrosoftAzureBuilder};
 
 use super::http::{self, Connector, Protocol};
-use super::unanswered::UnansweredDeletions;
+use super::unsettled::Unsettled;
 use super::{StoreConfig, StoreError, instance};
 
 const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";
@@ -38,7 +38,7 @@ pub(super) fn open(
     account: Option<&str>,
     container: &str,
     prefix: &str,
-    deletions: &UnansweredDeletions,
+    unsettled: &Unsettled,
 ) -> Result<(MicrosoftAzure, Account), StoreError> {
     let is_in_url = account.is_some();
     config.refuse_keys_of_s3()?;
@@ -75,7 +75,7 @@ pub(super) fn open(
     let (signer, has_folders) = (Arc::new(OnceLock::new()), Arc::<AtomicBool>::default());
     let builder = builder.with_container_name(container).with_retry(http::retry());
     let protocol = Protocol::Azure(Arc::clone(&signer), Arc::clone(&has_folders));
-    let store = builder.with_http_connector(Connector(protocol, deletions.clone())).build();
+    let store = builder.with_http_connector(Connector(protocol, unsettled.clone())).build();
     let store = store.map_err(|error| config.invalid(error))?;
     signer.get_or_init(|| (account.to_owned(), Arc::clone(store.credentials())));
     let domain = endpoint.filter(|_| !is_in_url).and_then(|it| domain(it, account)).unwrap_or("core.windows.net");

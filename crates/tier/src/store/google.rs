@@ -5,7 +5,7 @@ use std::path::Path;
 use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder, GoogleConfigKey as Key};
 
 use super::http::{self, Connector, Protocol};
-use super::unanswered::UnansweredDeletions;
+use super::unsettled::Unsettled;
 use super::{StoreConfig, StoreError, instance};
 
 /// Written by `gcloud auth application-default login`, below the home directory.
@@ -15,7 +15,7 @@ const SOURCES: [Key; 4] = [Key::BearerToken, Key::ServiceAccount, Key::ServiceAc
 pub(super) fn open(
     config: &StoreConfig,
     bucket: &str,
-    deletions: &UnansweredDeletions,
+    unsettled: &Unsettled,
 ) -> Result<GoogleCloudStorage, StoreError> {
     config.refuse_keys_of_s3()?;
     let variables = &config.variables;
@@ -44,7 +44,7 @@ pub(super) fn open(
     let builder = builder
         .with_bucket_name(bucket)
         .with_retry(http::retry())
-        .with_http_connector(Connector(Protocol::Google, deletions.clone()));
+        .with_http_connector(Connector(Protocol::Google, unsettled.clone()));
     builder.build().map_err(|error| {
         config.invalid(format!(
             "{error}. Google's credentials are a JSON file of the type service_account or authorized_user"

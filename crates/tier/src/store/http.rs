@@ -13,7 +13,7 @@ use object_store::client::{
 };
 use object_store::{BackoffConfig, ClientOptions, HeaderValue, RetryConfig};
 
-use super::unanswered::UnansweredDeletions;
+use super::unsettled::Unsettled;
 use super::{ErrorKind, Operation, StoreConfig, StoreError, listing};
 
 /// Enough for a closed connection, a timeout or a moment of throttling. Callers deal with longer outages.
@@ -45,19 +45,19 @@ pub(super) fn retry() -> RetryConfig {
 }
 
 #[derive(Debug)]
-pub(super) struct Connector(pub(super) Protocol, pub(super) UnansweredDeletions);
+pub(super) struct Connector(pub(super) Protocol, pub(super) Unsettled);
 
 #[derive(Debug)]
 struct Client {
     protocol: Protocol,
-    deletions: UnansweredDeletions,
+    unsettled: Unsettled,
     inner: HttpClient,
 }
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let inner = ReqwestConnector::default().connect(options)?;
-        Ok(HttpClient::new(Client { protocol: self.0.clone(), deletions: self.1.clone(), inner }))
+        Ok(HttpClient::new(Client { protocol: self.0.clone(), unsettled: self.1.clone(), inner }))
     }
 }
 
@@ -96,7 +96,7 @@ impl HttpService for Client {
 
 impl Client {
     async fn delete(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let sent = self.deletions.send();
+        let sent = self.unsettled.begin();
         let (head, body) = match self.inner.execute(request).await {
             Err(error) if error.kind() == HttpErrorKind::Connect => {
                 sent.settle();

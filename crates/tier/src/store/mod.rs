@@ -20,7 +20,7 @@ mod pace;
 mod s3;
 #[cfg(test)]
 mod tests;
-mod unanswered;
+mod unsettled;
 mod usage;
 
 use std::ops::Range;
@@ -42,7 +42,7 @@ pub use config::{StoreConfig, Variables};
 pub use directory::{directory_birth, read_local, replace_local};
 pub use error::{ErrorKind, StoreError};
 pub use location::Location;
-use unanswered::UnansweredDeletions;
+use unsettled::{Change, Unsettled};
 pub use usage::{Operation, Usage};
 
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -68,7 +68,7 @@ struct Shared {
     has_answered: AtomicBool,
     /// The beginning of the first attempt after the last answer.
     unanswered_since: parking_lot::Mutex<Option<Instant>>,
-    unanswered_deletions: UnansweredDeletions,
+    unsettled: Unsettled,
     /// See [`Store::anchor`].
     anchor: OnceLock<&'static str>,
     azure: Option<azure::Account>,
@@ -139,9 +139,15 @@ impl Store {
         self.shared.unanswered_since.lock().is_some_and(|since| since.elapsed() >= self.timeout())
     }
 
-    /// Returns how many deletions have got no answer so far. One of them may hit an object that is written later under its key.
-    pub fn unanswered_deletions(&self) -> u64 {
-        self.shared.unanswered_deletions.count()
+    /// Returns how many changes so far may still take effect: deletions without an answer, and the manifests of backups that no
+    /// listing has shown.
+    pub fn unsettled_changes(&self) -> u64 {
+        self.shared.unsettled.count()
+    }
+
+    /// Begins a change other than a deletion, for [`Store::unsettled_changes`].
+    pub(crate) fn begin_change(&self) -> Change<'_> {
+        self.shared.unsettled.begin()
     }
 
     /// Returns the number of requests that delete so many objects.
@@ -301,17 +307,17 @@ impl Store {
             let prefix = Path::parse(prefix).map_err(|error| config.invalid(error))?;
             Ok::<_, StoreError>(Backend::Service(Arc::new(PrefixStore::new(store, prefix))))
         };
-        let (mut azure, deletions) = (None, UnansweredDeletions::default());
+        let (mut azure, unsettled) = (None, Unsettled::default());
         let (backend, deletions_max) = match &config.location {
             Location::S3 { bucket, prefix } => {
                 let deletions_max = if config.variables.is_true("AWS_DISABLE_BULK_DELETE") { 1 } else { 1000 };
-                (below(prefix, Arc::new(s3::open(config, bucket, &deletions)?))?, deletions_max)
+                (below(prefix, Arc::new(s3::open(config, bucket, &unsettled)?))?, deletions_max)
             }
             Location::Google { bucket, prefix } => {
-                (below(prefix, Arc::new(google::open(config, bucket, &deletions)?))?, 1)
+                (below(prefix, Arc::new(google::open(config, bucket, &unsettled)?))?, 1)
             }
             Location::Azure { account, container, prefix } => {
-                let (store, found) = azure::open(config, account.as_deref(), container, prefix, &deletions)?;
+                let (store, found) = azure::open(config, account.as_deref(), container, prefix, &unsettled)?;
                 azure = Some(found);
                 (below(prefix, Arc::new(store))?, 256)
             }
@@ -326,7 +332,7 @@ impl Store {
             budget,
             has_answered: AtomicBool::new(false),
             unanswered_since: parking_lot::Mutex::new(None),
-            unanswered_deletions: deletions,
+            unsettled,
             anchor: OnceLock::new(),
             azure,
             pace: matches!(config.location, Location::Google { .. }).then(pace::Pace::default),
@@ -392,7 +398,7 @@ impl Store {
             async {
                 let backend = self.backend().await?;
                 // The HTTP client counts those of a service.
-                let sent = self.is_directory().then(|| self.shared.unanswered_deletions.send());
+                let sent = self.is_directory().then(|| self.shared.unsettled.begin());
                 let (mut results, mut failure) = (backend.delete_stream(stream::iter(paths).boxed()), None);
                 while let Some(result) = results.next().await {
                     failure = failure.or(result.err().filter(|error| ErrorKind::of(error) != ErrorKind::NotFound));

@@ -7,16 +7,12 @@ use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Che
 
 use super::credentials::{self, Profile};
 use super::http::{self, Connector, Protocol};
-use super::unanswered::UnansweredDeletions;
+use super::unsettled::Unsettled;
 use super::{StoreConfig, StoreError, Variables, instance};
 
 const ENCRYPTION: &str = "AWS_SERVER_SIDE_ENCRYPTION";
 
-pub(super) fn open(
-    config: &StoreConfig,
-    bucket: &str,
-    deletions: &UnansweredDeletions,
-) -> Result<AmazonS3, StoreError> {
+pub(super) fn open(config: &StoreConfig, bucket: &str, unsettled: &Unsettled) -> Result<AmazonS3, StoreError> {
     let (variables, profile) = (&config.variables, Profile::of(config));
     let mut of_profile = profile.settings();
     let variable = |names: &[&str]| names.iter().find_map(|name| variables.value(name)).map(str::to_owned);
@@ -59,7 +55,7 @@ pub(super) fn open(
     let builder = builder
         .with_bucket_name(bucket)
         .with_retry(http::retry())
-        .with_http_connector(Connector(Protocol::S3, deletions.clone()));
+        .with_http_connector(Connector(Protocol::S3, unsettled.clone()));
     builder.build().map_err(|error| config.invalid(error))
 }
 

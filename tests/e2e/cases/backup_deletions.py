@@ -1,0 +1,152 @@
+"""`backup delete` takes nothing that is needed, also if the store is late, refuses, or changes meanwhile."""
+
+import os
+import pty
+import shutil
+import signal
+
+from harness.backups import Backups, records
+from harness.commands import REFUSED
+from harness.context import equal, eventually
+from harness.journal import Journal, produce_lines
+from harness.records import produce_all
+from harness.registry import breadth, case
+from harness.store import S3, Directory, Proxy
+
+OWN = {"fresh": True, "only_chronik": True}
+MANIFESTS = "backups/manifests/"
+USAGE = 2
+
+
+def with_records(cx, store):
+    produce_lines(cx, cx.topic(name="orders"), "record")
+    return Backups(cx, store)
+
+
+@case(**OWN)
+def an_age_with_a_plus_deletes_nothing(cx):
+    backups = with_records(cx, Directory(cx))
+    for _ in range(2):
+        backups("create")
+    assert "write -30d" in backups.run("delete", "--before", "+30d", "--yes", code=USAGE).error
+    equal(len(backups.store.keys(MANIFESTS)), 2)
+
+
+@case(**OWN)
+def a_deletion_chooses_again_if_a_kept_backup_has_gone(cx):
+    backups = with_records(cx, Directory(cx))
+    _, second, third = (backups("create")["backup"] for _ in range(3))
+    keyboard, device = pty.openpty()
+    process, screen = backups.start("delete", "--keep", "1", stdin=device, stdout=device, stderr=device), b""
+    os.close(device)
+    while b"?" not in screen:
+        screen += os.read(keyboard, 4096)
+    backups("delete", third, "--yes")
+    os.write(keyboard, b"y\n")
+    equal((process.wait(60), backups.store.keys(MANIFESTS)), (0, [f"{MANIFESTS}{second}.manifest"]))
+
+
+@case({"log.cleaner.backoff.ms": "100"}, **OWN)
+def a_loss_that_only_its_backup_has_seen_keeps_the_earlier_one(cx):
+    """The copy writes in an earlier leader epoch. Compaction empties its batch at the last saved offset, and no chunk has an empty one."""
+    backups, node = Backups(cx, Directory(cx)), cx.broker
+    topic = cx.topic(configs={"cleanup.policy": "compact", "segment.ms": "100", "min.cleanable.dirty.ratio": "0.01"})
+
+    def write(*keys):
+        producer = cx.producer()
+        for key in keys:
+            produce_all(producer, topic, [(key, b"value")])
+
+    write(b"common")
+    node.stop()
+    shutil.copytree(node.data_dir, (copy := cx.new_broker("copy")).data_dir)
+    for key in b"lost", b"gone":
+        node.start()
+        write(key)
+        original = backups("create")["backup"]
+        node.stop()
+    cx.use(copy).start()
+    write(b"new", b"hot", b"hot")
+    eventually(lambda: write(b"hot") or 2 not in [record.offset for record in records(cx, topic)], "compaction removes offset 2", 90)
+    assert f"backup {original} has records" in backups.run("create").error
+    for _ in range(2):
+        assert f"backup {original} stays" in backups.run("delete", "--keep", 1, "--yes").error
+        backups("create")
+    said = " ".join(backups.run("restore", "--prefix", "copy.", "--dry-run").error.split())
+    assert f"add --backup {original}" in said, said
+
+
+@case(**OWN)
+def the_chunks_of_a_lost_base_stay(cx):
+    journal = Journal(cx, store := Directory(cx)).start()
+    produce_lines(cx, cx.topic(), "record")
+    journal.wait()
+    journal.owner.stop()
+    key = f"{MANIFESTS}{journal.head()['base_id']}.manifest"
+    manifest = store.read(key)
+    store.delete(key)
+    assert key in "".join(journal.backups.run("delete", "--keep", 7, code=REFUSED).error.split())
+    store.write(key, manifest)
+    journal.backups("delete", "--keep", 7)
+
+
+@breadth
+@case(**OWN)
+def a_base_stays_while_its_manifest_cannot_be_read(cx):
+    journal = Journal(cx, store := S3(cx)).start()
+    journal.wait()
+    journal.owner.stop()
+    store.fail("forbidden", methods=("GET",), path=".manifest")
+    before = store.keys(MANIFESTS)
+    assert journal.backups.run("delete", journal.head()["base_id"], "--yes", code=None).code
+    equal(store.keys(MANIFESTS), before)
+
+
+@breadth
+@case(**OWN)
+def no_deletion_begins_while_a_manifest_may_arrive(cx):
+    backups = with_records(cx, store := S3(cx))
+    fault = store.fail("slow", methods=("PUT",), path=".manifest", delay_s=100)
+    process = backups.start("create")
+    eventually(lambda: fault.hits, "the manifest is on its way", 60)
+    process.send_signal(signal.SIGTERM)
+    equal(process.wait(60), 130)
+    backups.run("delete", "--keep", 7, code=REFUSED)
+    store.heal()
+    eventually(lambda: store.keys(MANIFESTS), "the manifest arrives")
+    backups("verify")
+
+
+@breadth
+@case(**OWN)
+def a_backup_ends_when_the_store_lists_it(cx):
+    hidden = []
+
+    class Late(Proxy):
+        def forward(self):
+            if self.command == "PUT" and ".manifest" in self.path:
+                hidden.extend([True] * 2)
+            if hidden and "list-type=" in self.path and "manifests" in self.path and hidden.pop():
+                return self.respond(200, b"<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>")
+            return super().forward()
+
+    backups = with_records(cx, S3(cx, Late))
+    backups("create")
+    backups("delete", "--keep", 7)
+    backups("verify")
+
+
+@breadth
+@case(**OWN)
+def any_refusal_to_delete_a_lease_ends_it(cx):
+    class Locked(Proxy):
+        def forward(self):
+            if self.command not in ("POST", "DELETE"):
+                return super().forward()
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            return self.respond(405, b"<Error><Code>MethodNotAllowed</Code></Error>")
+
+    backups = with_records(cx, S3(cx, Locked))
+    backups("create")
+    backups("delete", "--keep", 7)
+    backups("create")
