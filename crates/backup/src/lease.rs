@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use chronik_tier::backup::{Lease, Purpose, Repository};
+use chronik_tier::backup::{BackupError, Lease, Purpose, Repository};
 use futures_util::future::LocalBoxFuture;
 use tokio::time::timeout;
 
@@ -12,6 +12,8 @@ use crate::progress::Observer;
 
 /// An interrupted task waits so long for the lease that it has asked for, to release it.
 const ACQUIRE_PATIENCE: Duration = Duration::from_secs(5);
+const BUSY_RETRIES: u32 = 5;
+const BUSY_PAUSE: Duration = Duration::from_secs(2);
 
 /// Runs `work` under a lease, which is also released after an interruption. It stays while a change may still take effect: a late
 /// deletion could hit a chunk of the next backup, and a late manifest could name chunks that a deletion has found unused.
@@ -21,18 +23,8 @@ pub(crate) async fn with_lease<T>(
     work: LocalBoxFuture<'_, Result<T, Error>>,
     observer: &dyn Observer,
 ) -> Result<T, Error> {
-    let (mut interrupted, mut acquiring) = (observer.interrupted(), pin!(Lease::acquire(&repository.store, purpose)));
-    let mut lease = tokio::select! {
-        // First, or a signal would end the process after it has written the lease.
-        biased;
-        () = &mut interrupted => {
-            if let Ok(Ok(lease)) = timeout(ACQUIRE_PATIENCE, acquiring).await {
-                lease.release().await;
-            }
-            return Err(Error::Interrupted);
-        }
-        acquired = &mut acquiring => acquired?,
-    };
+    let mut interrupted = observer.interrupted();
+    let mut lease = acquire(repository, purpose, &mut interrupted).await?;
     let unsettled = repository.store.unsettled_changes();
     let result = tokio::select! {
         biased;
@@ -51,6 +43,36 @@ pub(crate) async fn with_lease<T>(
         }
     }
     result
+}
+
+/// A backup waits a little, so that the short expiry of a journal does not fail a scheduled job.
+async fn acquire<'a>(
+    repository: &'a Repository,
+    purpose: Purpose,
+    interrupted: &mut LocalBoxFuture<'_, ()>,
+) -> Result<Lease<'a>, Error> {
+    let mut retries = if matches!(purpose, Purpose::Create) { BUSY_RETRIES } else { 0 };
+    loop {
+        let mut acquiring = pin!(Lease::acquire(&repository.store, purpose));
+        let acquired = tokio::select! {
+            // First, or a signal would end the process after it has written the lease.
+            biased;
+            () = &mut *interrupted => {
+                if let Ok(Ok(lease)) = timeout(ACQUIRE_PATIENCE, acquiring).await {
+                    lease.release().await;
+                }
+                return Err(Error::Interrupted);
+            }
+            acquired = &mut acquiring => acquired,
+        };
+        match acquired {
+            Err(BackupError::Busy(_)) if retries > 0 => retries -= 1,
+            acquired => return Ok(acquired?),
+        }
+        if timeout(BUSY_PAUSE, &mut *interrupted).await.is_ok() {
+            return Err(Error::Interrupted);
+        }
+    }
 }
 
 pub(crate) async fn until_interrupted<T>(

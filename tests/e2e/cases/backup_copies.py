@@ -210,3 +210,16 @@ def a_restore_that_has_stalled_sets_no_group_of_an_open_topic_back(cx):
     with os.fdopen(output) as text:
         assert "was opened or replaced during this restore" in text.read()
     equal((first.wait(), committed(cx, "billing", "orders")[0]), (REFUSED, 2))
+
+
+@case(**OWN)
+def a_restore_names_a_later_backup_with_fewer_records_than_the_journal(cx):
+    journal = start_with_base(cx)
+    copy = copy_disk(cx)
+    produce_lines(cx, "orders", "real", "too")
+    journal.wait()
+    replace_node(cx, copy)
+    produce_lines(cx, "orders", "new")
+    later = journal.backups("create")["backup"]
+    replace_node(cx, cx.new_broker("drill"))
+    assert f"backup {later} is later than the journal" in " ".join(journal.backups.run("restore").error.split())

@@ -4,6 +4,7 @@ import os
 import pty
 import shutil
 import signal
+import subprocess
 
 from harness.backups import Backups, records
 from harness.commands import REFUSED
@@ -150,3 +151,30 @@ def any_refusal_to_delete_a_lease_ends_it(cx):
     backups("create")
     backups("delete", "--keep", 7)
     backups("create")
+
+
+@breadth
+@case(**OWN)
+def a_backup_waits_for_a_short_deletion(cx):
+    backups = with_records(cx, store := S3(cx))
+    store.write(lease := "backups/leases/delete-0123456789abcdef", b"")
+    second_attempt = store.fail("slow", methods=("PUT",), path="/leases/", after=1, times=1, delay_s=100)
+    process = backups.start("create")
+    eventually(lambda: second_attempt.hits or process.poll() is not None, "the command tries again", 60)
+    store.delete(lease)
+    store.heal()
+    equal(process.wait(60), 0)
+
+
+@breadth
+@case(**OWN)
+def a_backup_that_is_deleted_during_its_verification_is_not_damaged(cx):
+    backups = with_records(cx, store := S3(cx))
+    backup = backups("create")["backup"]
+    fault = store.fail("slow", methods=("GET",), path="/backups/data/", delay_s=100)
+    process = backups.start("verify", backup, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    eventually(lambda: fault.hits, "the chunk is asked for", 60)
+    backups("delete", backup, "--yes")
+    store.heal()
+    said = " ".join(process.communicate(timeout=60)[0].split())
+    assert process.returncode and "deleted during the verification" in said and "damaged" not in said.replace(cx.directory.name, ""), said

@@ -46,17 +46,18 @@ impl Earlier {
         self.topics.get(id).map(|(_, topic)| topic)
     }
 
-    /// Names the backups with records that these topics have lost. Returns their IDs, and those that earlier backups have noted.
+    /// Names the backups with records that these topics have lost. Returns the IDs to note: those with a
+    /// compacted one, in which a later comparison may find no trace, and those that earlier backups have noted.
     pub(super) fn warn_of_lost<'a>(
         &self,
         topics: impl Iterator<Item = &'a Topic>,
         observer: &dyn Observer,
     ) -> Vec<String> {
-        let mut by_backup = BTreeMap::<&String, BTreeSet<&str>>::new();
+        let (mut by_backup, mut noted) = (BTreeMap::<&String, BTreeSet<&str>>::new(), self.diverged.clone());
         for (topic, (backup, _)) in topics.filter_map(|topic| Some((topic, self.topics.get(&topic.id)?))) {
             by_backup.entry(backup).or_default().insert(&topic.name);
+            noted.extend(topic.is_compacted().then(|| backup.clone()));
         }
-        let ids = BTreeSet::from_iter(by_backup.keys().copied().chain(&self.diverged)).into_iter().cloned().collect();
         for (id, names) in by_backup {
             observer.remark(&harmless(&format!(
                 "warning: backup {id} has records of {} that the cluster lacks: it has lost them, or runs on an older disk or a \
@@ -64,6 +65,6 @@ impl Earlier {
                 listed("topic", &Vec::from_iter(names))
             )));
         }
-        ids
+        noted.into_iter().collect()
     }
 }

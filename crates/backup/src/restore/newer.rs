@@ -1,6 +1,7 @@
 //! Finds a backup that is later than the end of the journal. Offsets decide, and the clocks only if those do not.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 
 use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_state::backup::journal::{CHOICE_MS, Head};
@@ -52,6 +53,7 @@ pub(super) async fn replaces_journal(
         what: harmless(&what),
         fix: "choose the journal with --until and that time, or the backup with --backup and that ID",
     };
+    let mut has_warned = false;
     for (position, summary) in rivals {
         let (is_later, id) = (last.time_ms < summary.point_ms, &summary.id);
         if !is_later && (position > 0 || options.until_ms.is_some()) {
@@ -82,6 +84,10 @@ pub(super) async fn replaces_journal(
                 )));
             }
             Order::Backup | Order::Unknown if is_later => {}
+            Order::Journal if is_later && !mem::replace(&mut has_warned, true) => {
+                warn_of_shorter(id, &end, observer);
+                continue;
+            }
             _ => continue,
         }
         let mut wanted = Part::ALL.into_iter().filter(|part| options.restores(*part)).map(Part::name);
@@ -96,6 +102,15 @@ pub(super) async fn replaces_journal(
         };
     }
     Ok(false)
+}
+
+/// A cluster that goes on from an older disk writes new records at the offsets that its stopped journal has.
+fn warn_of_shorter(id: &str, journal_end: &str, observer: &dyn Observer) {
+    observer.remark(&harmless(&format!(
+        "warning: backup {id} is later than the journal, which ends at {journal_end}, and has fewer records: a clock was wrong, \
+         or the cluster has gone on from an older disk. Then only that backup has its new records and topics: restore them with \
+         --backup {id}, under a prefix"
+    )));
 }
 
 /// Names the wanted topics of the journal's last point that the later backup lacks.
@@ -140,6 +155,7 @@ pub(super) async fn check_start(
         order(point, tail, &backup)
     };
     match order {
+        Order::Journal if ahead_ms > 0 => warn_of_shorter(id, &end, observer),
         Order::Journal => {}
         Order::Diverged if ahead_ms > CHOICE_MS => {
             return Err(Error::Journal {

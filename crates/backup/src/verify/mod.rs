@@ -8,6 +8,7 @@ use chronik_tier::backup::{BackupError, Manifest, Repository};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::budget::Budget;
+use crate::catalogue::no_backup;
 use crate::error::Error;
 use crate::progress::{Observer, Progress};
 
@@ -20,10 +21,15 @@ pub struct Damage {
     pub error: BackupError,
 }
 
-/// Returns the damaged chunks in the order of the manifest. Fails if the store does not answer.
+/// Returns the damaged chunks in the order of the manifest. Fails if the store does not answer, or the backup is deleted.
 pub async fn run(repository: &Repository, manifest: &Manifest, observer: &dyn Observer) -> Result<Vec<Damage>, Error> {
     let progress = Progress::default();
-    progress.during(observer, Box::pin(read_chunks(repository, manifest, &progress))).await
+    let damaged = progress.during(observer, Box::pin(read_chunks(repository, manifest, &progress))).await?;
+    let id = &manifest.summary.id;
+    if !damaged.is_empty() && matches!(repository.check_exists(id).await, Err(BackupError::Missing(_))) {
+        return Err(no_backup(repository, &format!("{id}: it was deleted during the verification")));
+    }
+    Ok(damaged)
 }
 
 async fn read_chunks(repository: &Repository, manifest: &Manifest, progress: &Progress) -> Result<Vec<Damage>, Error> {
