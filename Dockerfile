@@ -4,7 +4,7 @@
 #   docker build -t chronik --build-arg SOURCE_COMMIT=$(git rev-parse HEAD) .
 #   docker run -p 9092:9092 -v chronik-data:/var/lib/chronik chronik
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY Cargo.toml Cargo.lock ./
 COPY crates crates

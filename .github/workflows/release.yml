@@ -23,7 +23,7 @@ jobs:
     container: ubuntu:22.04
     timeout-minutes: 90
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     steps:
       - name: Install the compiler and rustup
         run: |
@@ -119,7 +119,7 @@ jobs:
       id-token: write
     environment: github-pages
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
       MDBOOK: mdbook
     steps:
       - uses: actions/checkout@v6

@@ -185,7 +185,7 @@ fn mend(file: &mut File, chained: bool) {
         Kind::Segment(_) => mend_segment(&mut file.bytes),
         Kind::Index(_) => {
             let base = crc32c::crc32c(&file.number.to_le_bytes());
-            for entry in file.bytes.chunks_exact_mut(INDEX_ENTRY_BYTES) {
+            for entry in file.bytes.as_chunks_mut::<INDEX_ENTRY_BYTES>().0 {
                 let crc = crc32c::crc32c_append(base, &entry[..20]);
                 entry[20..].copy_from_slice(&crc.to_le_bytes());
             }

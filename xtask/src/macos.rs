@@ -4,9 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 
-use crate::prepare;
 use crate::process::{self, cache, cargo, root};
 
 const TARGET: &str = "aarch64-apple-darwin";
@@ -20,11 +19,7 @@ pub(crate) fn check() -> Result<()> {
         check.arg("--config").arg(setting);
     }
     if !has_target() && !add_target() {
-        let prefix =
-            prepare::conda_forge("rust-for-macos", "Rust with the standard library of macOS").with_context(|| {
-                format!("Rust lacks the target: run `rustup target add {TARGET}`, or install micromamba")
-            })?;
-        check.env("RUSTC", prefix.join("bin/rustc"));
+        bail!("Rust lacks the standard library of macOS: run `rustup target add {TARGET}`");
     }
     process::run("type-checking for macOS", &mut check)
 }

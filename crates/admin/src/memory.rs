@@ -137,7 +137,7 @@ impl Reservation {
             let others = held - self.bytes;
             (others == 0 || others + bytes <= limit_bytes).then_some(others + bytes)
         };
-        let fits = self.memory.held_bytes.fetch_update(SeqCst, SeqCst, grow).is_ok();
+        let fits = self.memory.held_bytes.try_update(SeqCst, SeqCst, grow).is_ok();
         if fits {
             self.bytes = bytes;
         }

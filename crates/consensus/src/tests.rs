@@ -591,10 +591,7 @@ fn a_member_that_was_away_for_long_gets_a_snapshot() {
             group.deliver();
         }
     }
-    for at in 0..3 {
-        if at == away {
-            continue;
-        }
+    for at in (0..3).filter(|at| *at != away) {
         group.nodes[at].compact(0);
     }
     group.heal();

@@ -63,7 +63,7 @@ pub(crate) async fn name_successor(journal: &Journal, cluster: &Cluster, known_m
     loop {
         task.note_all().await;
         if former.is_empty() || journal.node.cluster.is_none() {
-            return std::future::pending().await;
+            match std::future::pending::<Infallible>().await {}
         }
         // A node that still has the former URL ends the note if it leads, and may never return.
         let place = loop {

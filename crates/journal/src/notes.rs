@@ -18,7 +18,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// One write at a time, so that a slow one cannot replace a later note.
 pub(crate) async fn keep(journal: &Journal) -> Infallible {
-    let Some(notebook) = journal.monitor.notebook() else { return std::future::pending().await };
+    let Some(notebook) = journal.monitor.notebook() else { match std::future::pending::<Infallible>().await {} };
     loop {
         let (kept, wanted) = notebook.until_changed().await;
         let (storage, config) = (Arc::clone(&journal.node.storage), Arc::clone(&journal.node.config));

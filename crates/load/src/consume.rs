@@ -458,5 +458,5 @@ fn count(part: &mut Part, plan: &Plan<'_>, taken: Taken, asked_ns: u64, now_ns: 
     consumed.records += taken.records;
     consumed.wire_bytes += taken.bytes;
     consumed.latency.record_many(now_ns - asked_ns, 1);
-    let _ = plan.left.fetch_update(Relaxed, Relaxed, |left| Some(left.saturating_sub(taken.records)));
+    let _ = plan.left.try_update(Relaxed, Relaxed, |left| Some(left.saturating_sub(taken.records)));
 }

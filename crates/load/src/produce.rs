@@ -228,7 +228,7 @@ impl<'a> Plan<'a> {
         if due_ns < self.warm_ns {
             return true;
         }
-        due_ns < self.end_ns && self.left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
+        due_ns < self.end_ns && self.left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok()
     }
 }
 

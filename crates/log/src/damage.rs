@@ -267,7 +267,7 @@ impl<const N: usize> ListFile<N> {
             let offset = |index: usize| i64::from_be_bytes(*bytes[20 + 8 * index..].first_chunk().expect("8 bytes"));
             (LogId { topic, partition }, std::array::from_fn(offset))
         };
-        Some(entries.chunks_exact(Self::ENTRY_BYTES).map(entry).collect())
+        Some(entries.chunks(Self::ENTRY_BYTES).map(entry).collect())
     }
 }
 

@@ -55,7 +55,8 @@ impl Reader<'_> {
         }
         let values =
             FIELDS.iter().filter_map(|(name, kind)| Some((*name, self.field_of("listener", fields, name, *kind)?)));
-        Some(Listener { fields: values.collect() }).filter(|_| self.problems.len() == problems_before)
+        let listener = Listener { fields: values.collect() };
+        (self.problems.len() == problems_before).then_some(listener)
     }
 
     fn broken_listener(&mut self, span: &Range<usize>, what: String) {

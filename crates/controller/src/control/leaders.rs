@@ -17,7 +17,7 @@ const LOOK_FOR_STARTS_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) async fn balance(control: Rc<Control>) {
     let mut overloaded = Vec::new();
-    for look in 1u64.. {
+    for look in 1..=u64::MAX {
         tokio::time::sleep(LOOK_EVERY).await;
         let before = std::mem::take(&mut overloaded);
         if !control.cluster.leads() {

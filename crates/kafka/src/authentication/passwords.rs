@@ -149,7 +149,7 @@ impl Authenticator {
                 cached.1 = Verifier::of_password(hash, &password, &form.salt, form.iterations);
                 cached.0 = password;
             }
-            configured = configured.or(Some(cached.1.clone()).filter(|_| name == user));
+            configured = configured.or((name == user).then_some(cached.1.clone()));
         }
         let configured = self.passwords.of_file(users, user).and(configured);
         users.credential(user, hash as i8).map(of_credential).or(configured).unwrap_or(decoy(user))

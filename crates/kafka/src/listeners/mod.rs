@@ -91,7 +91,9 @@ impl Listener {
     /// Returns none at the listener's limit.
     pub(crate) fn count_connection(&self, connections_max: Option<usize>) -> Option<Counted<'_>> {
         let before = self.connections.fetch_add(1, Relaxed);
-        Some(Counted(self)).filter(|_| connections_max.is_none_or(|max| before < max))
+        // Also at the limit, where its drop takes the count back.
+        let counted = Counted(self);
+        connections_max.is_none_or(|max| before < max).then_some(counted)
     }
 }
 

@@ -83,7 +83,7 @@ impl Pool {
 
     fn take(&self, bytes: usize) -> bool {
         let add = |held: usize| Some(held + bytes).filter(|sum| *sum <= self.limit_bytes);
-        self.held_bytes.fetch_update(SeqCst, SeqCst, add).is_ok()
+        self.held_bytes.try_update(SeqCst, SeqCst, add).is_ok()
     }
 
     fn give_back(&self, bytes: usize) {

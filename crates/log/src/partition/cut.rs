@@ -143,7 +143,7 @@ impl PartitionLog {
         // The segments' lock suspends references. It is kept only if a roll could create a file with a name that is being removed.
         let may_collide = state.active.is_none_or(|active| removed.iter().any(|segment| segment.base >= active.base));
         drop(state);
-        let _writer = Some(writer).filter(|_| may_collide);
+        let _writer = may_collide.then_some(writer);
         let disk = self.shared.disk.as_ref();
         let held = self.shared.hold(removed.iter());
         for segment in &removed {

@@ -57,7 +57,7 @@ impl PartitionLog {
             return Err(MendError::Unlike);
         }
         let method = self.repair_of(place, records, terms)?.method();
-        if self.split(place, Some(&first).filter(|_| method != RepairMethod::Copy), terms.now_ms)? {
+        if self.split(place, (method != RepairMethod::Copy).then_some(&first), terms.now_ms)? {
             return Ok(None);
         }
         let source = if method == RepairMethod::Copy {

@@ -125,7 +125,7 @@ fn by_text<'a>(candidate: &Candidate, versions: &[Entry<'a>]) -> Option<Entry<'a
         let has_text = |stored: &Content| stored.text == text && stored.counts_in_text == counts_in_text;
         versions.iter().copied().find(|entry| has_text(&entry.version.content))
     };
-    let contents = [Some(&candidate.sent).filter(|_| !candidate.is_normalized), Some(&candidate.content)];
+    let contents = [(!candidate.is_normalized).then_some(&candidate.sent), Some(&candidate.content)];
     contents.into_iter().flatten().find_map(|content| find(&content.text, content.counts_in_text)).or_else(|| {
         let schema = Some(&candidate.schema).filter(|schema| schema.format() == Format::Protobuf)?;
         find(&schema.level_9_text(candidate.is_normalized)?, false)

@@ -71,7 +71,7 @@ impl Printer<'_> {
         let namespace = node.named.as_ref().map_or(outer, |named| named.name.namespace());
         if let Some(Named { name, doc, .. }) = &node.named {
             self.text("name", Some(name.simple()));
-            self.text("namespace", Some(namespace).filter(|_| namespace != outer));
+            self.text("namespace", (namespace != outer).then_some(namespace));
             self.text("doc", doc.as_deref().filter(|doc| !(self.style.sorts_keys && doc.is_empty())));
         }
         self.content(&node.kind, namespace, depth)?;

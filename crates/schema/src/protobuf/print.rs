@@ -158,7 +158,7 @@ impl Printer<'_> {
             _ => "",
         };
         let mut imports: Vec<_> = (0..).zip(&proto.dependency).map(|(index, name)| (modifier(index), name)).collect();
-        imports.sort_by_key(|&(modifier, name)| (modifier, Some(name).filter(|_| self.is_sorted)));
+        imports.sort_by_key(|&(modifier, name)| (modifier, self.is_sorted.then_some(name)));
         imports.retain(|&(modifier, _)| self.loss == Loss::None || modifier != "weak ");
         // The compiler adds this import where it is missing.
         imports.retain(|&(_, name)| !self.is_key || name != CONFLUENT_META);

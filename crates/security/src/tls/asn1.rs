@@ -23,7 +23,7 @@ impl<'a> Element<'a> {
     }
 
     pub(super) fn children(self) -> Option<Vec<Element<'a>>> {
-        let (mut children, mut rest) = (Vec::new(), Some(self.contents).filter(|_| self.tag & CONSTRUCTED != 0)?);
+        let (mut children, mut rest) = (Vec::new(), (self.tag & CONSTRUCTED != 0).then_some(self.contents)?);
         while !rest.is_empty() {
             let child = Element::first(rest)?;
             rest = &rest[child.raw.len()..];
@@ -46,7 +46,7 @@ impl<'a> Element<'a> {
     }
 
     pub(super) fn number(self) -> Option<u32> {
-        let digits = Some(self.contents).filter(|_| self.tag == INTEGER)?;
+        let digits = (self.tag == INTEGER).then_some(self.contents)?;
         digits.iter().try_fold(0u32, |number, digit| Some(number.checked_mul(256)? + u32::from(*digit)))
     }
 

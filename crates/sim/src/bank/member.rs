@@ -100,7 +100,7 @@ impl Member {
 
     fn heartbeat_message(&self) -> Message {
         let is_full = !self.is_settled;
-        let owned = Some((ORDERS_ID, self.owned.clone())).filter(|_| !self.owned.is_empty());
+        let owned = (!self.owned.is_empty()).then_some((ORDERS_ID, self.owned.clone()));
         Message::Consumer(Box::new(Heartbeat {
             group_id: TELLERS.into(),
             member_id: self.id.clone(),

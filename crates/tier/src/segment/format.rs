@@ -95,7 +95,7 @@ impl Index {
     pub(super) fn decode(bytes: &[u8]) -> Option<Index> {
         let (mut header, entries) = bytes.strip_prefix(MAGIC)?.split_at_checked(8)?;
         let producers_checksum = (header.get_u32() != 0).then_some(header.get_u32());
-        let chunks = entries.chunks_exact(ENTRY_BYTES).map(|mut entry| ChunkEntry {
+        let chunks = entries.as_chunks::<ENTRY_BYTES>().0.iter().map(|it| it.as_slice()).map(|mut entry| ChunkEntry {
             end_offset: entry.get_i64(),
             max_timestamp: entry.get_i64(),
             part: entry.get_u32(),
@@ -148,10 +148,8 @@ impl Chunk {
             return None;
         }
         let rest = bytes.split_off(entry.batches_bytes as usize);
-        let aborted = rest.chunks_exact(ABORTED_BYTES).map(|mut one| AbortedTransaction {
-            producer_id: one.get_i64(),
-            first_offset: one.get_i64(),
-            last_offset: one.get_i64(),
+        let aborted = rest.as_chunks::<ABORTED_BYTES>().0.iter().map(|it| it.as_slice()).map(|mut one| {
+            AbortedTransaction { producer_id: one.get_i64(), first_offset: one.get_i64(), last_offset: one.get_i64() }
         });
         Some(Chunk { bytes, aborted: aborted.collect() })
     }

@@ -114,7 +114,7 @@ mod tests {
             let held = storage.shared.removed.files.lock().clone();
             assert_eq!((held.len(), storage.pressure().due), (1, true));
             let length = held[0].length().unwrap();
-            let _reader = Some(held).filter(|_| used_by == "a reader");
+            let _reader = (used_by == "a reader").then_some(held);
             let mut steps = 0;
             while storage.flush_step(0, false).unwrap() {
                 steps += 1;

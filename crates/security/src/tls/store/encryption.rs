@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use aws_lc_rs::cipher::{self, DecryptionContext, PaddedBlockDecryptingKey, UnboundCipherKey};
 use aws_lc_rs::digest::{self, SHA1_FOR_LEGACY_USE_ONLY as SHA1};
 use aws_lc_rs::pbkdf2;
-use des::cipher::{Block, BlockDecrypt, KeyInit};
+use des::cipher::{Block, BlockCipherDecrypt, KeyInit};
 use md5::{Digest, Md5};
 use rustls::pki_types::PrivateKeyDer;
 
@@ -190,9 +190,9 @@ impl Cipher {
 }
 
 /// For ciphers with blocks of 8 bytes.
-fn decrypt_cbc<C: BlockDecrypt + KeyInit>(key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
+fn decrypt_cbc<C: BlockCipherDecrypt + KeyInit>(key: &[u8], iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     let (cipher, mut plain) = (C::new_from_slice(key).ok()?, Vec::new());
-    for (encrypted, previous) in data.chunks_exact(8).zip([iv].into_iter().chain(data.chunks(8))) {
+    for (encrypted, previous) in data.as_chunks::<8>().0.iter().zip([iv].into_iter().chain(data.chunks(8))) {
         let mut block = Block::<C>::default();
         block.copy_from_slice(encrypted);
         cipher.decrypt_block(&mut block);

@@ -98,7 +98,7 @@ impl World {
         let count = self.draw_copies(count).min(ids.len());
         self.history.requested_copies.insert((Some(place), count));
         let replicas = (0..count).map(|_| ids.remove(self.random.below(ids.len() as u64) as usize)).collect();
-        let replicas = Some(replicas).filter(|_| !self.random.chance(20));
+        let replicas = (!self.random.chance(20)).then_some(replicas);
         self.note(|| format!("--- {place} is to be on {replicas:?}"));
         let ids = self.ids();
         let by = *self.random.pick(&ids);

@@ -64,9 +64,7 @@ impl Edit<'_> {
         let leader = self.after.leader;
         match self.after.quorum.voters.as_mut().filter(|_| upheld(Rule::SuccessorsWaitForAllRecords)) {
             None => self.after.leader = next,
-            Some(voters) => {
-                Arc::make_mut(voters).successor = Some(next).filter(|_| ![next, NO_LEADER].contains(&leader))
-            }
+            Some(voters) => Arc::make_mut(voters).successor = (![next, NO_LEADER].contains(&leader)).then_some(next),
         }
     }
 

@@ -79,7 +79,7 @@ impl World {
             (State::InService, true) if self.cannot_learn_of_removal(id) => self.switch_off(id),
             (State::InService | State::Off, false) if is_expected && self.random.chance(40) => {
                 let is_intact = !node.rots;
-                self.machine(id).retired = Some(self.mount_empty(id)).filter(|_| is_intact);
+                self.machine(id).retired = is_intact.then_some(self.mount_empty(id));
             }
             _ => {}
         }
