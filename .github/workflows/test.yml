@@ -30,15 +30,12 @@ jobs:
           persist-credentials: false
           # With the commits of the released versions.
           fetch-depth: 0
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: packaging/tools/go.mod
-          cache: false
+      - uses: ./.github/actions/languages
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt
+        run: rustup toolchain install 1.100 --profile minimal --component clippy,rustfmt
       # Cases with network namespaces and frozen file systems need root.
       - name: Run the tests
-        run: sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" RUSTUP_TOOLCHAIN=1.95 .ci/run ${SCOPE:+"$SCOPE"}
+        run: sudo env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" "RUSTUP_HOME=$HOME/.rustup" RUSTUP_TOOLCHAIN=1.100 .ci/run ${SCOPE:+"$SCOPE"}
       - uses: actions/upload-artifact@v7
         if: failure()
         with:
@@ -61,16 +58,13 @@ jobs:
         with:
           persist-credentials: false
           fetch-depth: 0
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: packaging/tools/go.mod
-          cache: false
+      - uses: ./.github/actions/languages
       - uses: mamba-org/setup-micromamba@v2
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt
+        run: rustup toolchain install 1.100 --profile minimal --component clippy,rustfmt
       # `--all` builds the released program that the upgrade starts from.
       - name: Run the cases
-        run: sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" RUSTUP_TOOLCHAIN=1.95 E2E_HOST_ENGINE=1 cargo xtask "$ENGINE" --all
+        run: sudo env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" "RUSTUP_HOME=$HOME/.rustup" RUSTUP_TOOLCHAIN=1.100 E2E_HOST_ENGINE=1 cargo xtask "$ENGINE" --all
       - uses: actions/upload-artifact@v7
         if: failure()
         with:
@@ -84,14 +78,12 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 90
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v6
-        with:
-          python-version: "3.13"
+      - uses: ./.github/actions/languages
       - name: Install Rust
         run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - name: Build the program

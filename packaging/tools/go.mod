@@ -1,7 +1,7 @@
 // nfpm and Helm, pinned: `cargo xtask` builds them from here.
 module chronik.test/packaging
 
-go 1.26.4
+go 1.27.0
 
 tool (
 	github.com/goreleaser/nfpm/v2/cmd/nfpm
@@ -163,7 +163,7 @@ require (
 	gopkg.in/evanphx/json-patch.v4 v4.13.0 // indirect
 	gopkg.in/inf.v0 v0.9.1 // indirect
 	gopkg.in/warnings.v0 v0.1.2 // indirect
-	helm.sh/helm/v4 v4.3.2 // indirect
+	helm.sh/helm/v4 v4.3.3 // indirect
 	k8s.io/api v0.37.2 // indirect
 	k8s.io/apiextensions-apiserver v0.37.2 // indirect
 	k8s.io/apimachinery v0.37.2 // indirect

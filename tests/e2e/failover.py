@@ -41,7 +41,7 @@ def until(condition, timeout_s=60):
         try:
             if condition():
                 return time.monotonic()
-        except (OSError, EOFError):
+        except OSError, EOFError:
             pass
         time.sleep(0.005)
     raise AssertionError("it never came true")
@@ -76,7 +76,7 @@ class Writer:
                 if error == 0:
                     self.taken.append(time.monotonic())
                     continue
-            except (OSError, EOFError):
+            except OSError, EOFError:
                 pass
             if connection is not None:
                 connection.close()

@@ -226,7 +226,7 @@ def end_group(child):
     """Ends whatever the case has left behind: its process group is its own."""
     try:
         os.killpg(child.pid, signal.SIGKILL)
-    except (ProcessLookupError, PermissionError):
+    except ProcessLookupError, PermissionError:
         # macOS refuses a signal to a group that has only zombies.
         pass
     child.wait()

@@ -13,7 +13,6 @@ from pathlib import Path
 
 from harness import tables
 from harness.api import Api
-from harness.applications import connect_class_path
 from harness.broker import free_port
 from harness.context import Context, OwnProcess
 from harness.schema_registry import Registry
@@ -139,7 +138,7 @@ class Sink:
         paths = [cx.directory / f"{name}.properties" for name in ("worker", "connector")]
         for path, properties in zip(paths, (worker, connector), strict=True):
             path.write_text("".join(f"{key}={value}\n" for key, value in properties.items()))
-        jars = f"{connect_class_path()}:{os.environ['E2E_ICEBERG']}/*"
+        jars = f"{os.environ['E2E_KAFKA_JARS']}/*:{os.environ['E2E_ICEBERG']}/*"
         command = ["java", "-Xms256M", "-Xmx2G", "-XX:+UseG1GC", "-cp", jars, "org.apache.kafka.connect.cli.ConnectStandalone", *paths]
         with self.log.open("wb") as log:
             self.process = cx.own(OwnProcess(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log))).process

@@ -9,9 +9,7 @@
   <packaging>pom</packaging>
   <properties>
     <kafka.version>4.4.0</kafka.version>
-    <!-- Maven Central has no newer connect-mirror and connect-file. -->
-    <connectors.version>4.3.0</connectors.version>
-    <log4j.version>2.25.2</log4j.version>
+    <log4j.version>2.26.1</log4j.version>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <dependencies>
@@ -33,12 +31,12 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-mirror</artifactId>
-      <version>${connectors.version}</version>
+      <version>${kafka.version}</version>
     </dependency>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-file</artifactId>
-      <version>${connectors.version}</version>
+      <version>${kafka.version}</version>
     </dependency>
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>
@@ -56,7 +54,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <configuration>
           <!-- For `dependency:copy`: the test drivers of Kafka Streams. They stay off the common class path, because
                test jars register services. Kafka 4.4 has no StreamsEosTest; the one of 4.1 runs on the 4.4 library. -->
@@ -83,7 +81,7 @@
               <outputDirectory>${outputDirectory}/drivers</outputDirectory>
             </artifactItem>
             <artifactItem>
-              <groupId>com.google.guava</groupId><artifactId>guava</artifactId><version>33.4.8-jre</version>
+              <groupId>com.google.guava</groupId><artifactId>guava</artifactId><version>33.8.0-jre</version>
               <destFileName>guava.jar</destFileName>
               <outputDirectory>${outputDirectory}/drivers</outputDirectory>
             </artifactItem>
@@ -91,23 +89,6 @@
               <groupId>com.google.guava</groupId><artifactId>failureaccess</artifactId><version>1.0.3</version>
               <destFileName>failureaccess.jar</destFileName>
               <outputDirectory>${outputDirectory}/drivers</outputDirectory>
-            </artifactItem>
-            <!-- The connectors run only on their own version of Kafka. Connect and MirrorMaker put these jars before the others. -->
-            <artifactItem>
-              <groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>${connectors.version}</version>
-              <outputDirectory>${outputDirectory}/connect</outputDirectory>
-            </artifactItem>
-            <artifactItem>
-              <groupId>org.apache.kafka</groupId><artifactId>connect-runtime</artifactId><version>${connectors.version}</version>
-              <outputDirectory>${outputDirectory}/connect</outputDirectory>
-            </artifactItem>
-            <artifactItem>
-              <groupId>org.apache.kafka</groupId><artifactId>connect-json</artifactId><version>${connectors.version}</version>
-              <outputDirectory>${outputDirectory}/connect</outputDirectory>
-            </artifactItem>
-            <artifactItem>
-              <groupId>org.apache.kafka</groupId><artifactId>connect-transforms</artifactId><version>${connectors.version}</version>
-              <outputDirectory>${outputDirectory}/connect</outputDirectory>
             </artifactItem>
           </artifactItems>
         </configuration>

@@ -149,7 +149,7 @@ fn debezium() -> Result<PathBuf> {
     when_changed(&directory, std::slice::from_ref(&pom), || {
         let mut maven = Command::new("mvn");
         maven.args(["--batch-mode", "--quiet", "--file"]).arg(&pom);
-        maven.arg("org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies");
+        maven.arg("org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies");
         run("fetching Debezium", maven.arg(format!("-DoutputDirectory={}", directory.display())))
     })?;
     Ok(directory)
@@ -163,7 +163,7 @@ fn old_kafka() -> Result<PathBuf> {
         when_changed(&directory, std::slice::from_ref(&pom), || {
             let mut maven = Command::new("mvn");
             maven.args(["--batch-mode", "--quiet", "--file"]).arg(&pom).arg(format!("-Dkafka.version={version}"));
-            maven.arg("org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies");
+            maven.arg("org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies");
             maven.arg(format!("-DoutputDirectory={}", directory.display()));
             run(&format!("fetching Apache Kafka {version}"), &mut maven)
         })?;
@@ -177,7 +177,7 @@ pub(crate) fn apicurio() -> Result<PathBuf> {
     let directory = cache().join(format!("apicurio-{VERSION}"));
     when_changed(&directory, &[], || {
         let mut maven = Command::new("mvn");
-        maven.args(["--batch-mode", "--quiet", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"]);
+        maven.args(["--batch-mode", "--quiet", "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy"]);
         maven.arg(format!("-Dartifact=io.apicurio:apicurio-registry-app:{VERSION}:tar.gz:all"));
         run("fetching Apicurio Registry", maven.arg("-DoutputDirectory=.").current_dir(&directory))?;
         let archive = format!("apicurio-registry-app-{VERSION}-all.tar.gz");

@@ -35,7 +35,7 @@ const TOOLS: &[Tool] = &[
         program: "javac",
         probe: &["-version"],
         needed_for: "Apache Kafka and its tools",
-        debian_package: "openjdk-17-jdk-headless",
+        debian_package: "default-jdk-headless",
     },
     Tool {
         program: "mvn",
@@ -61,6 +61,14 @@ const TOOLS: &[Tool] = &[
         needed_for: "unpacking the released versions",
         debian_package: "zstd",
     },
+];
+
+/// The name, the program and the lowest version of the languages. Cargo and Go check their own.
+const VERSIONS: [(&str, &str, &str); 4] = [
+    ("Python", "python3", include_str!("../../.python-version").trim_ascii()),
+    ("Java", "javac", "25"),
+    ("Maven", "mvn", "3.10"),
+    ("Node.js", "node", "26"),
 ];
 
 /// Needed by the conformance suites in addition.
@@ -96,7 +104,33 @@ const BROWSER: &[Tool] = &[Tool {
 /// Provides the programs for the unit tests and the end-to-end cases.
 pub(crate) fn require() -> Result<()> {
     rust_components()?;
-    provide(TOOLS)
+    provide(TOOLS)?;
+    check_versions()
+}
+
+/// A distribution's package may be too old, so this installs nothing.
+fn check_versions() -> Result<()> {
+    let too_old = Vec::from_iter(VERSIONS.into_iter().filter_map(|(name, program, lowest)| {
+        let mut command = Command::new(program);
+        // Maven colours its version otherwise.
+        command.args((program == "mvn").then_some("--batch-mode")).arg("--version");
+        let printed = command.output().map(|output| output.stdout).unwrap_or_default();
+        let printed = String::from_utf8_lossy(&printed);
+        let found = printed.lines().next().unwrap_or("nothing");
+        (version_in(found) < version_in(lowest))
+            .then(|| format!("  the tests need {name} {lowest} or later, and `{program} --version` prints {found}"))
+    }));
+    if !too_old.is_empty() {
+        bail!("\n{}\ninstall these versions, and put them first on the PATH", too_old.join("\n"));
+    }
+    Ok(())
+}
+
+/// Returns the numbers of the first version in a line; none if it has no version.
+fn version_in(line: &str) -> Vec<u32> {
+    let words = line.split(|letter: char| !letter.is_ascii_digit() && letter != '.');
+    let mut versions = words.map(|word| Vec::from_iter(word.split('.').map_while(|number| number.parse().ok())));
+    versions.find(|numbers| !numbers.is_empty()).unwrap_or_default()
 }
 
 /// Provides the programs for the conformance suites.
@@ -171,4 +205,23 @@ fn succeeds(command: &mut Command) -> bool {
         .stderr(Stdio::null())
         .status()
         .is_ok_and(|status| status.success())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_are_compared_by_their_numbers() {
+        for (line, lowest, is_enough) in [
+            ("Apache Maven 3.10.3 (4234abdc)", "3.10", true),
+            ("Apache Maven 3.8.7", "3.10", false),
+            ("Python 3.15.0rc1", "3.15", true),
+            ("v26.15.1", "26", true),
+            ("javac 17.0.15", "25", false),
+            ("nothing", "25", false),
+        ] {
+            assert_eq!(version_in(line) >= version_in(lowest), is_enough, "{line}");
+        }
+    }
 }

@@ -79,7 +79,7 @@ def retrying(request):
     """Repeats a request that the node has not read, because it was disconnecting its clients."""
     try:
         return request()
-    except (OSError, EOFError):
+    except OSError, EOFError:
         return request()
 
 

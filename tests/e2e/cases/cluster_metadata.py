@@ -129,7 +129,7 @@ def created(node, name, timeout_s=10):
     """Whether the node answered that it has created the topic."""
     try:
         return wire.create_topic(node.port, name, 2, 3, timeout_s) == NONE
-    except (OSError, EOFError):
+    except OSError, EOFError:
         return False
 
 

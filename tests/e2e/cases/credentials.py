@@ -23,7 +23,7 @@ def admits(security, certificate, version=ssl.TLSVersion.TLSv1_3):
     context.maximum_version = version
     try:
         return is_served(security.connect("SSL", context=context))
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         return False
 
 

@@ -112,7 +112,7 @@ class Node:
         def connect():
             try:
                 opened.append(self.client("flood").connection)
-            except (ConnectionError, EOFError):
+            except ConnectionError, EOFError:
                 return True
 
         until_refused(connect, CONNECTIONS + 1)

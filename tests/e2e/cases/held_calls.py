@@ -57,7 +57,7 @@ def no_request_waits_for_a_file_call_of_upkeep(cx):
             seen.append(call)
             try:
                 ends = {topic: produce_and_fetch(connection, topic, end, last_ms) for topic, end in ends.items()}
-            except (TimeoutError, EOFError):
+            except TimeoutError, EOFError:
                 raise AssertionError(f"a request waits for the call {call} on {path}") from None
     equal(compact.returncode, 0, "the exit code of compact")
     assert {"mkdir", "open", "ftruncate", "pwrite", "fdatasync", "fsync", "unlink"} <= set(seen), seen
@@ -187,7 +187,7 @@ class Streams:
                 self.send(self.large)
                 self.send(self.small)
                 then()
-            except (TimeoutError, EOFError):
+            except TimeoutError, EOFError:
                 raise AssertionError(f"a request waits for the call {call} on {path}") from None
             self.seen.append(call)
         return self.seen

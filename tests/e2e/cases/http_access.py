@@ -101,7 +101,7 @@ def the_api_demands_what_the_listener_on_its_interface_demands(cx):
     def is_cut_off():
         try:
             return not certified.principal()
-        except (ConnectionError, ssl.SSLError):
+        except ConnectionError, ssl.SSLError:
             return True
 
     security.authority.revoke(certificate)

@@ -39,7 +39,7 @@ class Traffic(threading.Thread):
         while not self.is_over.wait(0.002):
             try:
                 self.producer.produce(self.topic, "x", on_delivery=note)
-            except (KafkaException, BufferError):
+            except KafkaException, BufferError:
                 break
             self.producer.poll(0)
 

@@ -148,7 +148,7 @@ def access(port, protocol, material, certificate, user):
             any_acl = struct.pack(">bhbhhbb", 1, -1, 1, -1, -1, 1, 1)
             (code,) = struct.unpack_from(">h", connection.request(DESCRIBE_ACLS, 1, any_acl), 4)
             return DENIED if code == CLUSTER_AUTHORIZATION_FAILED else ALLOWED
-    except (ConnectionResetError, BrokenPipeError, ssl.SSLError, EOFError, Refused):
+    except ConnectionResetError, BrokenPipeError, ssl.SSLError, EOFError, Refused:
         return REFUSED
 
 

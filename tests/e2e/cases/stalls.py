@@ -78,7 +78,7 @@ def flood(stalled, others, held_bytes_max, flood_bytes=FLOOD_BYTES):
         for other in others:
             try:
                 other.write()
-            except (TimeoutError, EOFError):
+            except TimeoutError, EOFError:
                 raise AssertionError(f"batch {count} of another topic waits for the stalled call") from None
     assert (stalled.sent - before - 2) * len(stalled.batch) <= held_bytes_max, f"{stalled.sent - before} batches were taken"
 

@@ -23,7 +23,7 @@ def admits(security, **arguments):
     """Tells whether the SSL listener serves such a client. TLS 1.3 refuses a client after its handshake."""
     try:
         return is_served(security.connect("SSL", **arguments))
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         return False
 
 

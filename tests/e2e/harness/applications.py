@@ -34,12 +34,6 @@ def long_case(nodes=1):
     return case(settings=SETTINGS, fresh=True, nodes=nodes, timeout_s=900)
 
 
-def connect_class_path():
-    """Returns the class path of Connect and MirrorMaker. They run on the connectors' version of Kafka: see `tests/kafka/pom.xml`."""
-    jars = os.environ["E2E_KAFKA_JARS"]
-    return f"{jars}/connect/*:{jars}/*"
-
-
 class Application(Process):
     """A JVM whose first argument is a properties file. `drivers` names the test jars that it needs."""
 
@@ -49,8 +43,6 @@ class Application(Process):
         path = cx.directory / f"{name}.properties"
         path.write_text("".join(f"{key}={value}\n" for key, value in properties.items()))
         command = java("-Xmx512m", f"-Djava.io.tmpdir={cx.directory}")
-        if str(main_class).startswith("org.apache.kafka.connect."):
-            command[-1] = connect_class_path()
         command[-1] += "".join(f":{os.environ['E2E_KAFKA_JARS']}/drivers/{jar}.jar" for jar in drivers)
         with open(self.log_path, "wb") as log:
             self.process = subprocess.Popen([*command, main_class, path, *arguments], stdin=subprocess.DEVNULL, stdout=log, stderr=log)

@@ -225,7 +225,7 @@ def tolerant(condition):
     def asked():
         try:
             return condition()
-        except (OSError, EOFError):
+        except OSError, EOFError:
             return False
 
     return asked

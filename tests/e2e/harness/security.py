@@ -111,5 +111,5 @@ def is_served(connection):
     """Tells whether the node answers a Metadata request, or ends the connection."""
     try:
         return bool(connection.request(wire.METADATA, 1, bytes(4)))
-    except (ConnectionError, ssl.SSLError, EOFError):
+    except ConnectionError, ssl.SSLError, EOFError:
         return False

@@ -195,7 +195,7 @@ class TableTopic:
         def attempt():
             try:
                 action(DirectoryCatalog(self.directory()).load())
-            except (FileExistsError, FileNotFoundError):
+            except FileExistsError, FileNotFoundError:
                 return False
             return True
 

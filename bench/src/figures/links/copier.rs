@@ -218,7 +218,7 @@ pub(crate) fn mirror_maker_command(
     let jars = lab.programs.kafka_jars.as_deref().context("Apache Kafka's jars were not given")?;
     let mut command = kafka::client(jars, directory)?;
     // The last class path counts. MirrorMaker runs on its own version of Kafka: see `tests/kafka/pom.xml`.
-    command.arg("-cp").arg(format!("{0}/connect/*:{0}/*", jars.display()));
+    command.arg("-cp").arg(jars.join("*"));
     command.args(MIRROR_MAKER_HEAP).arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(properties);
     Ok(command)
 }

@@ -70,5 +70,5 @@ def is_omitted_by_old_node(world, group):
     old = [node.node_id for node in world.nodes if str(node.binary) != os.environ["E2E_SERVER"]]
     try:
         return all(find_coordinator(node, group) in old for node in world.nodes)
-    except (OSError, EOFError):
+    except OSError, EOFError:
         return False

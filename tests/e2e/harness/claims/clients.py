@@ -36,7 +36,7 @@ def administer(cluster, request):
     try:
         for future in request(admin).values():
             future.result(3 * ATTEMPT_S)
-    except (KafkaException, TimeoutError):
+    except KafkaException, TimeoutError:
         return False
     return True
 

@@ -180,7 +180,7 @@ class World:
         """Returns the text of a successful response, or `None`."""
         try:
             answer = http.get(node or self.sound_nodes()[0], path)
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             return None
         assert answer.status not in (401, 403), f"the checker may not read {path}: {answer.text}"
         return answer.text if answer.status == 200 else None
