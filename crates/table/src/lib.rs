@@ -14,7 +14,7 @@
 //! - `replaced`
 //! - `restored`
 //! - `convert`, `heartbeat`, `open`
-//! - `owner`, `recopy`
+//! - `doubted_rows`, `owner`, `recopy`
 //! - `commit`, `compare`, `lost`, `scan`
 //! - `complete`
 //! - `ingest`, `rewrite`, `scrub`, `sweep`, `verify`
