@@ -40,8 +40,8 @@ fn an_older_record_neither_narrows_nor_renames() {
 fn a_rename_that_is_rolled_back_or_gets_its_alias_late_is_reported() {
     let splits = |versions: &[&str]| {
         let mut table = Table::of(Format::Avro, &Vec::from_iter(versions.iter().map(|fields| avro(fields))));
-        for id in 1..=versions.len() {
-            table.send(id as i32, json!({"a": 1, "b": 2, "c": 3}));
+        for (id, fields) in (1..).zip(versions) {
+            table.send(id, Value::from_iter(fields.split("; ").map(|field| (&field[..1], 1))));
             table.commit();
         }
         table.writer.mapping().split_columns()
