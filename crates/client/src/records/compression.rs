@@ -53,6 +53,8 @@ impl Compression {
             Compression::Lz4 => {
                 let mut encoder = lz4_flex::frame::FrameEncoder::new(out);
                 encoder.write_all(records).expect(MEMORY);
+                // Otherwise a frame of one block gets the optional content size, which Kafka's frames lack.
+                encoder.flush().expect(MEMORY);
                 out = encoder.finish().expect(MEMORY);
             }
             Compression::Zstd => zstd::stream::copy_encode(records, &mut out, 0).expect(MEMORY),

@@ -130,7 +130,11 @@ impl Writer {
             Writer::Plain(out) => out,
             Writer::Gzip(encoder) => encoder.finish().expect(MEMORY),
             Writer::Snappy(xerial) => xerial.finish(),
-            Writer::Lz4(encoder) => encoder.finish().expect(MEMORY),
+            Writer::Lz4(mut encoder) => {
+                // Otherwise a frame of one block gets the optional content size, which Kafka's frames lack.
+                encoder.flush().expect(MEMORY);
+                encoder.finish().expect(MEMORY)
+            }
             Writer::Zstd(encoder) => encoder.finish().expect(MEMORY),
         }
     }
