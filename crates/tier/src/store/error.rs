@@ -81,7 +81,12 @@ impl StoreError {
     }
 
     pub(super) fn of(operation: Operation, url: &str, error: &object_store::Error) -> StoreError {
-        StoreError::new(ErrorKind::of(error), format!("{} {url} failed: {}", operation.name(), reason(error)))
+        let kind = match ErrorKind::of(error) {
+            // A store lists nothing for a missing directory, so the address or a gateway is wrong.
+            ErrorKind::NotFound if operation == Operation::List => ErrorKind::Invalid,
+            kind => kind,
+        };
+        StoreError::new(kind, format!("{} {url} failed: {}", operation.name(), reason(error)))
     }
 }
 
@@ -175,6 +180,14 @@ mod tests {
 
     fn kind_of(text: String) -> ErrorKind {
         ErrorKind::of(&object_store::Error::Generic { store: "test", source: text.into() })
+    }
+
+    #[test]
+    fn a_listing_with_the_status_404_shows_no_missing_object() {
+        let error = object_store::Error::NotFound { path: "a".into(), source: "404 Not Found".into() };
+        let kinds =
+            [Operation::Get, Operation::List].map(|operation| StoreError::of(operation, "s3://b/a", &error).kind);
+        assert_eq!(kinds, [ErrorKind::NotFound, Invalid]);
     }
 
     #[test]

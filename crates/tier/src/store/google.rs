@@ -43,6 +43,8 @@ pub(super) fn open(
     }
     let builder = builder
         .with_bucket_name(bucket)
+        // A batch belongs to another API than all other requests, and hides the status of each deletion from the HTTP client.
+        .with_disable_bulk_delete(true)
         .with_retry(http::retry())
         .with_http_connector(Connector(Protocol::Google, unsettled.clone()));
     builder.build().map_err(|error| {
