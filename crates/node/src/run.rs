@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use chronik_link::SourceSettings;
 use chronik_log::disk::RealDisk;
@@ -228,19 +228,40 @@ async fn close(
 
 fn signals(stops_on_hangup: bool) -> io::Result<(Terminate, Signal)> {
     let hangup = stops_on_hangup.then(|| signal(SignalKind::hangup())).transpose()?;
-    Ok((Terminate { terminate: signal(SignalKind::terminate())?, hangup }, signal(SignalKind::interrupt())?))
+    Ok((
+        Terminate { terminate: signal(SignalKind::terminate())?, hangup, repeats: Repeats::default() },
+        signal(SignalKind::interrupt())?,
+    ))
 }
 
 /// The signals by which a system ends a process: SIGTERM, and SIGHUP where that means the same.
 struct Terminate {
     terminate: Signal,
     hangup: Option<Signal>,
+    repeats: Repeats,
+}
+
+/// Tells a second SIGTERM from a copy of the first: `timeout` sends one to its child, and one to its process group.
+#[derive(Default)]
+struct Repeats {
+    first: Option<Instant>,
+}
+
+impl Repeats {
+    const WITHIN: Duration = Duration::from_secs(1);
+
+    fn is_copy(&mut self, now: Instant) -> bool {
+        let is_copy = self.first.is_some_and(|first| now.duration_since(first) < Self::WITHIN);
+        self.first.get_or_insert(now);
+        is_copy
+    }
 }
 
 impl Terminate {
     /// Returns the name of the next one. SIGHUP counts once: a closing terminal sends it to its shell, which sends it on.
     async fn recv(&mut self) -> &'static str {
-        let Terminate { terminate, hangup } = self;
+        let Terminate { terminate, hangup, repeats } = self;
+        let terminated = async { while terminate.recv().await.is_some() && repeats.is_copy(Instant::now()) {} };
         let closed = async {
             match hangup.as_mut() {
                 Some(hangup) => hangup.recv().await,
@@ -248,7 +269,7 @@ impl Terminate {
             }
         };
         tokio::select! {
-            _ = terminate.recv() => "SIGTERM",
+            () = terminated => "SIGTERM",
             _ = closed => {
                 *hangup = None;
                 "SIGHUP"
@@ -278,4 +299,16 @@ async fn joined(node: &Node) {
     let Some(cluster) = &node.controller.cluster else { return };
     // The sender lives as long as the node.
     let _ = cluster.joined().wait_for(|joined| *joined).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sigterm_right_after_the_first_is_its_copy() {
+        let (mut repeats, start) = (Repeats::default(), Instant::now());
+        let copies = [0, 2, 999, 1000].map(|after_ms| repeats.is_copy(start + Duration::from_millis(after_ms)));
+        assert_eq!(copies, [false, true, true, false]);
+    }
 }
