@@ -414,6 +414,10 @@ impl ReplicaManager {
             } else if is_tiered {
                 warn!(partition = %id, "the node deletes a removed replica without looking for its records in the store: the disk does not sync its log");
             }
+            // No commit of the metadata follows a deletion after a wait, and the files go only once it is durable.
+            if waited.for_sync {
+                store.commit.ask_for_full_sync();
+            }
         }
     }
 
