@@ -217,8 +217,6 @@ pub(crate) fn mirror_maker_command(
     fs::write(&properties, format!("{MIRROR_MAKER_SETTINGS}{own}{tuning}\n"))?;
     let jars = lab.programs.kafka_jars.as_deref().context("Apache Kafka's jars were not given")?;
     let mut command = kafka::client(jars, directory)?;
-    // The last class path counts. MirrorMaker runs on its own version of Kafka: see `tests/kafka/pom.xml`.
-    command.arg("-cp").arg(jars.join("*"));
     command.args(MIRROR_MAKER_HEAP).arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(properties);
     Ok(command)
 }
