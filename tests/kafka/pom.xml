@@ -57,21 +57,34 @@
         <version>3.11.0</version>
         <configuration>
           <!-- For `dependency:copy`: the test drivers of Kafka Streams. They stay off the common class path, because
-               test jars register services. Kafka 4.4 has no StreamsEosTest; the one of 4.1 runs on the 4.4 library. -->
+               test jars register services. -->
           <artifactItems>
-            <artifactItem>
-              <groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>${kafka.version}</version>
-              <classifier>test</classifier><destFileName>clients.jar</destFileName>
-              <outputDirectory>${outputDirectory}/drivers</outputDirectory>
-            </artifactItem>
+            <!-- StreamsSmokeTest. Its topology and its verifier are in the fixtures, which need those of the clients. -->
             <artifactItem>
               <groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>${kafka.version}</version>
               <classifier>test</classifier><destFileName>smoke.jar</destFileName>
               <outputDirectory>${outputDirectory}/drivers</outputDirectory>
             </artifactItem>
             <artifactItem>
+              <groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>${kafka.version}</version>
+              <classifier>test-fixtures</classifier><destFileName>streams-fixtures.jar</destFileName>
+              <outputDirectory>${outputDirectory}/drivers</outputDirectory>
+            </artifactItem>
+            <artifactItem>
+              <groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>${kafka.version}</version>
+              <classifier>test-fixtures</classifier><destFileName>clients-fixtures.jar</destFileName>
+              <outputDirectory>${outputDirectory}/drivers</outputDirectory>
+            </artifactItem>
+            <!-- Kafka 4.4 has no StreamsEosTest; the one of 4.1 runs on the 4.4 library. It calls `common.utils.Exit`, which 4.4
+                 has in another package. The clients of 4.1 are last on its class path, so they supply only what 4.4 lacks. -->
+            <artifactItem>
               <groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>4.1.1</version>
               <classifier>test</classifier><destFileName>eos.jar</destFileName>
+              <outputDirectory>${outputDirectory}/drivers</outputDirectory>
+            </artifactItem>
+            <artifactItem>
+              <groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>4.1.1</version>
+              <destFileName>eos-clients.jar</destFileName>
               <outputDirectory>${outputDirectory}/drivers</outputDirectory>
             </artifactItem>
             <!-- Confluent's Avro converter for Connect. Maven Central has it only in this jar, which needs Guava. -->

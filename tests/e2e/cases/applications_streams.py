@@ -8,6 +8,8 @@ from harness.offsets import committed_offsets
 PARTITIONS = 3
 SMOKE_TOPICS = ["data", "echo", "max", "min", "min-suppressed", "min-raw", "dif", "sum", "sws-raw", "sws-suppressed", "cnt", "avg", "tagg", "fk"]
 EOS_TOPICS = ["data", "echo", "min", "sum", "repartition", "max", "cnt"]
+SMOKE_JARS = ["smoke", "streams-fixtures", "clients-fixtures"]
+EOS_JARS = ["eos", "eos-clients"]
 
 
 @long_case()
@@ -42,12 +44,12 @@ def eos_streams_protocol_three_nodes(cx):
 
 
 def smoke(cx, protocol):
-    start = starter(cx, "StreamsSmokeTest", "smoke", protocol, SMOKE_TOPICS)
+    start = starter(cx, "StreamsSmokeTest", SMOKE_JARS, protocol, SMOKE_TOPICS)
     victim, survivor = start("victim", "process"), start("survivor", "process")
     for instance in (victim, survivor):
         instance.wait_for("REBALANCING -> RUNNING")
     properties = {"bootstrap.servers": cx.bootstrap}
-    driver = Application(cx, "driver", SOURCES / "SmokeDriver.java", properties, drivers=["smoke", "clients"])
+    driver = Application(cx, "driver", SOURCES / "SmokeDriver.java", properties, drivers=SMOKE_JARS)
     inject_faults(cx, "SmokeTest", victim, survivor)
     survivor.until(lambda: "5000 records produced" in driver.output, "the driver has sent its records")
     lines = driver.finish().splitlines()
@@ -57,7 +59,7 @@ def smoke(cx, protocol):
 
 
 def eos(cx, protocol):
-    start = starter(cx, "StreamsEosTest", "eos", protocol, EOS_TOPICS)
+    start = starter(cx, "StreamsEosTest", EOS_JARS, protocol, EOS_TOPICS)
     victim, survivor = start("victim", "process-complex"), start("survivor", "process-complex")
     driver = start("driver", "run")
     inject_faults(cx, "EosTest", victim, survivor)
@@ -71,7 +73,7 @@ def eos(cx, protocol):
     equal(len(read_committed(cx, "cnt", PARTITIONS)), sent, "results")
 
 
-def starter(cx, main_class, jar, protocol, topics):
+def starter(cx, main_class, jars, protocol, topics):
     """Creates the topics, and returns a function that starts the driver's class with a command."""
     for topic in topics:
         cx.topic(name=topic, partitions=PARTITIONS)
@@ -86,7 +88,7 @@ def starter(cx, main_class, jar, protocol, topics):
             "state.dir": cx.directory / "data" / name,
             **({"session.timeout.ms": 15_000} if protocol == "classic" else {}),
         }
-        return Application(cx, name, f"org.apache.kafka.streams.tests.{main_class}", properties, command, drivers=[jar, "clients"])
+        return Application(cx, name, f"org.apache.kafka.streams.tests.{main_class}", properties, command, drivers=jars)
 
     return start
 
