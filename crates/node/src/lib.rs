@@ -4,7 +4,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `broker_configs`, `discovery`, `error`, `limits`, `memory`, `overwritten`, `wiring`
+//! - `broker_configs`, `discovery`, `error`, `limits`, `memory`, `overwritten`, `signals`, `wiring`
 //! - `file_watch`, `lost_ends`, `lost_partitions`, `report`
 //! - `catch_up_watch`, `control_socket`, `directory`, `disk_mover`, `metrics`, `store_watch`
 //! - `observe`, `offline`, `prepare`
@@ -38,6 +38,7 @@ mod overwritten;
 mod prepare;
 mod report;
 mod run;
+mod signals;
 mod store_watch;
 #[cfg(test)]
 mod testing;
@@ -77,3 +78,4 @@ pub use observe::{Observer, Reason};
 pub use offline::{Examined, GiveUp, compact_running, compact_stopped, repair_stopped, unusable_directories};
 pub use report::{ClusterReport, NodeReport, OwnReport};
 pub use run::run;
+pub use signals::{Terminate, stop_signals};

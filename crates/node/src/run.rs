@@ -1,9 +1,8 @@
 //! Runs a node: starts it, waits for a signal or a failure, and stops it in order.
 
-use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use chronik_link::SourceSettings;
 use chronik_log::disk::RealDisk;
@@ -12,7 +11,7 @@ use chronik_runtime::config::Config;
 use chronik_runtime::task::boxed;
 use chronik_runtime::thread::{end_event_loop, event_loop};
 use tokio::runtime::LocalRuntime;
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::signal::unix::Signal;
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
@@ -22,6 +21,7 @@ use crate::node::{Node, Ready};
 use crate::observe::{Observer, Phase};
 use crate::overwritten::check_and_close;
 use crate::prepare::Prepared;
+use crate::signals::{Terminate, stop_signals};
 use crate::store_watch::StoreWatch;
 
 /// Runs a node until SIGTERM, SIGINT or a failure. `on_ready` is called once, when clients can connect; `observer` sees the node from
@@ -51,7 +51,7 @@ fn run_node(
 ) -> Result<(), RunError> {
     // Before anything is written: a signal that arrives during the start ends it in good order.
     let (mut terminate, mut interrupt) =
-        runtime.block_on(async { signals(config.stops_on_hangup) }).map_err(StartError::System)?;
+        runtime.block_on(async { stop_signals(config.stops_on_hangup) }).map_err(StartError::System)?;
     observer.enter(Phase::Recovering);
     let disk = Arc::new(GuardedDisk::new(Arc::new(RealDisk)));
     let mut prepared = Prepared::open(Arc::<GuardedDisk>::clone(&disk), config)?;
@@ -226,58 +226,6 @@ async fn close(
     Ok(told.await.unwrap_or(true))
 }
 
-fn signals(stops_on_hangup: bool) -> io::Result<(Terminate, Signal)> {
-    let hangup = stops_on_hangup.then(|| signal(SignalKind::hangup())).transpose()?;
-    Ok((
-        Terminate { terminate: signal(SignalKind::terminate())?, hangup, repeats: Repeats::default() },
-        signal(SignalKind::interrupt())?,
-    ))
-}
-
-/// The signals by which a system ends a process: SIGTERM, and SIGHUP where that means the same.
-struct Terminate {
-    terminate: Signal,
-    hangup: Option<Signal>,
-    repeats: Repeats,
-}
-
-/// Tells a second SIGTERM from a copy of the first: `timeout` sends one to its child, and one to its process group.
-#[derive(Default)]
-struct Repeats {
-    first: Option<Instant>,
-}
-
-impl Repeats {
-    const WITHIN: Duration = Duration::from_secs(1);
-
-    fn is_copy(&mut self, now: Instant) -> bool {
-        let is_copy = self.first.is_some_and(|first| now.duration_since(first) < Self::WITHIN);
-        self.first.get_or_insert(now);
-        is_copy
-    }
-}
-
-impl Terminate {
-    /// Returns the name of the next one. SIGHUP counts once: a closing terminal sends it to its shell, which sends it on.
-    async fn recv(&mut self) -> &'static str {
-        let Terminate { terminate, hangup, repeats } = self;
-        let terminated = async { while terminate.recv().await.is_some() && repeats.is_copy(Instant::now()) {} };
-        let closed = async {
-            match hangup.as_mut() {
-                Some(hangup) => hangup.recv().await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            () = terminated => "SIGTERM",
-            _ = closed => {
-                *hangup = None;
-                "SIGHUP"
-            }
-        }
-    }
-}
-
 /// Waits for a step of the start. A signal stops the node instead.
 async fn unless_stopped(
     node: &Node,
@@ -299,16 +247,4 @@ async fn joined(node: &Node) {
     let Some(cluster) = &node.controller.cluster else { return };
     // The sender lives as long as the node.
     let _ = cluster.joined().wait_for(|joined| *joined).await;
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_sigterm_right_after_the_first_is_its_copy() {
-        let (mut repeats, start) = (Repeats::default(), Instant::now());
-        let copies = [0, 2, 999, 1000].map(|after_ms| repeats.is_copy(start + Duration::from_millis(after_ms)));
-        assert_eq!(copies, [false, true, true, false]);
-    }
 }

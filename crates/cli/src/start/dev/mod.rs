@@ -8,7 +8,7 @@ mod plan;
 use std::time::Duration;
 
 use chronik_config::{Code, Problem};
-use tokio::signal::unix::{SignalKind, signal};
+use chronik_node::stop_signals;
 
 use crate::arguments::{NodeArguments, OldFlags, StartArguments};
 use crate::cluster::{self, Look};
@@ -58,11 +58,9 @@ pub(crate) fn run(arguments: &StartArguments, old: &OldFlags) -> Exit {
 }
 
 async fn live(plan: &Plan, place: &Place, arguments: &StartArguments) -> Exit {
-    let hangup_is_ignored = hangup::is_ignored();
-    let signals = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()].map(signal);
-    let [mut interrupt, mut terminate, mut hangup] = match signals {
-        [Ok(interrupt), Ok(terminate), Ok(hangup)] => [interrupt, terminate, hangup],
-        [Err(error), ..] | [_, Err(error), _] | [.., Err(error)] => return refuse(vec![system(&error)], Exit::Failed),
+    let (mut terminate, mut interrupt) = match stop_signals(!hangup::is_ignored()) {
+        Ok(signals) => signals,
+        Err(error) => return refuse(vec![system(&error)], Exit::Failed),
     };
     let mut nodes = match Nodes::start(plan, place, arguments.node.log_level.as_deref()) {
         Ok(nodes) => nodes,
@@ -84,7 +82,6 @@ async fn live(plan: &Plan, place: &Place, arguments: &StartArguments) -> Exit {
             }
             _ = interrupt.recv() => break Exit::Done,
             _ = terminate.recv() => break Exit::Done,
-            _ = hangup.recv(), if !hangup_is_ignored => break Exit::Done,
         }
     };
     // What is thrown away need not be put in order.
@@ -97,7 +94,8 @@ async fn live(plan: &Plan, place: &Place, arguments: &StartArguments) -> Exit {
         tokio::select! {
             _ = nodes.ended() => {}
             _ = interrupt.recv() => nodes.kill(),
-            _ = terminate.recv() => nodes.kill(),
+            // A terminal that closes meanwhile asks for no haste.
+            signal = terminate.recv() => if signal == "SIGTERM" { nodes.kill() },
         }
     }
     exit
