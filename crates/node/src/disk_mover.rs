@@ -334,7 +334,7 @@ impl Move<'_> {
             return switched;
         }
         let is_left_over = !self.target.is_offline() && !self.mover.stores.directories.keeps(self.target.index, id);
-        if is_left_over && let Err(error) = self.target.storage.delete(id) {
+        if is_left_over && let Err(error) = self.target.delete_log(id) {
             warn!(partition = %id, "the copy of a replica that has not moved could not be deleted: {error}");
         }
         self.stop_node_on_error(publisher.set_switching(id, false));

@@ -409,14 +409,10 @@ impl ReplicaManager {
             } else if self.behind.is_allowed() && !waited.for_sync && (is_tiered || log.needs_segments_before(lsn)) {
                 self.behind.mark(id, store.index, Wait::Sync(lsn));
                 self.behind.note_removal(id);
-            } else if let Err(error) = store.storage.delete(id) {
+            } else if let Err(error) = store.delete_log(id) {
                 error!(partition = %id, "the files of a removed replica could not be deleted: {error}");
             } else if is_tiered {
                 warn!(partition = %id, "the node deletes a removed replica without looking for its records in the store: the disk does not sync its log");
-            }
-            // No commit of the metadata follows a deletion after a wait, and the files go only once it is durable.
-            if waited.for_sync {
-                store.commit.ask_for_full_sync();
             }
         }
     }

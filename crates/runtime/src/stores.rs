@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use chronik_log::directories::{Directories, Directory, lost_records};
 use chronik_log::disk::{DiskSpace, is_full};
-use chronik_log::{DATA_PROBE, DamagedSegment, Lsn, Storage, WAL_PROBE, probe_disk};
+use chronik_log::{DATA_PROBE, DamagedSegment, Lsn, Storage, UpkeepError, WAL_PROBE, probe_disk};
 use chronik_state::health::{LostRecords, Shortage};
 use chronik_state::ids::LogId;
 use chronik_state::metadata::record::Room;
@@ -290,6 +290,13 @@ impl Store {
         if !self.storage.is_full() && spaces.any(|space| self.storage.is_too_little(&space)) {
             self.commit.maintenance.ask_for_room();
         }
+    }
+
+    /// Deletes a log. Its files go once that is durable, and an idle store makes no other commit.
+    pub fn delete_log(&self, id: LogId) -> Result<(), UpkeepError> {
+        self.storage.delete(id)?;
+        self.commit.ask_for_full_sync();
+        Ok(())
     }
 
     /// Has upkeep look at the free space.

@@ -69,12 +69,8 @@ impl ReplicaManager {
                 if is_needed || store.is_offline() || self.stores.first().shutdown.has_failed() {
                     continue;
                 }
-                match store.storage.delete(id) {
-                    // The files go once the deletion is durable, and an idle node makes no other commit.
-                    Ok(_) => _ = store.commit.ask_for_full_sync(),
-                    Err(error) => {
-                        error!(partition = %id, "the old copy of a tiered replica could not be deleted: {error}");
-                    }
+                if let Err(error) = store.delete_log(id) {
+                    error!(partition = %id, "the old copy of a tiered replica could not be deleted: {error}");
                 }
             }
         }

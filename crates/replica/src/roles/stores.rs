@@ -106,7 +106,7 @@ impl ReplicaManager {
         for store in others.filter(|store| store.storage.log(id).is_some()) {
             if !self.keeps_old_copy(store, id, partition)
                 && !self.awaits_check(image, store, id)
-                && let Err(error) = store.storage.delete(id)
+                && let Err(error) = store.delete_log(id)
             {
                 error!(partition = %id, "the old copy of a rebuilt or moved replica could not be deleted: {error}");
             }
