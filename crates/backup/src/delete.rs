@@ -12,8 +12,10 @@ use crate::chain::{Chain, is_damage};
 use crate::error::Error;
 use crate::lease::with_lease;
 use crate::progress::Observer;
+use pins::Pins;
 
 mod histories;
+mod pins;
 
 const CLOCK_SKEW_MS_MAX: i64 = 60_000;
 
@@ -37,31 +39,42 @@ pub(crate) async fn run(repository: &Repository, ids: &[String], observer: &dyn 
 }
 
 impl Choice {
-    /// Deletes the backups and returns their chunks. It takes those out of `ids` that are needed because a kept one has gone since.
+    /// Deletes the backups and returns their chunks. It takes those out of `ids` that are needed because a kept one has gone since,
+    /// or a restore has begun.
     pub async fn delete(&mut self, repository: &Repository, observer: &dyn Observer) -> Result<Inventory, Error> {
         let deletion = async {
-            self.narrow(repository, observer).await?;
+            let pins = self.narrow(repository, observer).await?;
             check_base(repository).await?;
-            Ok(repository.delete(&self.ids).await?)
+            let chunks = repository.delete(&self.ids).await?;
+            for pin in pins.of(&self.ids) {
+                pin.remove(&repository.store).await;
+            }
+            Ok(chunks)
         };
         with_lease(repository, Purpose::Delete, Box::pin(deletion), observer).await
     }
 
-    /// Returns the chunks that [`Choice::delete`] would delete.
-    pub async fn plan(&mut self, repository: &Repository, observer: &dyn Observer) -> Result<Inventory, Error> {
-        self.narrow(repository, observer).await?;
+    /// Returns the chunks that [`Choice::delete`] would delete, and the number of pins.
+    pub async fn plan(
+        &mut self,
+        repository: &Repository,
+        observer: &dyn Observer,
+    ) -> Result<(Inventory, usize), Error> {
+        let pins = self.narrow(repository, observer).await?;
         check_base(repository).await?;
-        Ok(repository.unused_without(&self.ids).await?)
+        Ok((repository.unused_without(&self.ids).await?, pins.of(&self.ids).count()))
     }
 
-    async fn narrow(&mut self, repository: &Repository, observer: &dyn Observer) -> Result<(), Error> {
-        let Some(Retention { keep, before_ms, kept }) = &self.retention else { return Ok(()) };
+    async fn narrow(&mut self, repository: &Repository, observer: &dyn Observer) -> Result<Pins, Error> {
+        let pins = Pins::load(repository).await?;
+        let Some(Retention { keep, before_ms, kept }) = &self.retention else { return Ok(pins) };
+        self.ids.retain(|id| !pins.spares(id, observer));
         let present = BTreeSet::from_iter(repository.ids().await?);
         if kept.iter().any(|id| !present.contains(id)) {
             let still_expired = Box::pin(expired(repository, *keep, *before_ms, observer)).await?.ids;
             self.ids.retain(|id| still_expired.contains(id));
         }
-        Ok(())
+        Ok(pins)
     }
 }
 
@@ -79,7 +92,7 @@ async fn check_base(repository: &Repository) -> Result<(), Error> {
 }
 
 /// Chooses the backups with these IDs, if the store has all of them.
-pub async fn named(repository: &Repository, wanted: &[String]) -> Result<Choice, Error> {
+pub async fn named(repository: &Repository, wanted: &[String], observer: &dyn Observer) -> Result<Choice, Error> {
     let ids = repository.ids().await?;
     if let Some(id) = wanted.iter().find(|id| !ids.contains(id)) {
         return Err(no_backup(repository, id));
@@ -99,6 +112,7 @@ pub async fn named(repository: &Repository, wanted: &[String]) -> Result<Choice,
             return Err(Error::Journal { what: format!("the journal needs backup {id} as a base"), fix });
         }
     }
+    Pins::load(repository).await?.warn_of(wanted, observer);
     Ok(Choice { ids: wanted.to_vec(), retention: None })
 }
 
@@ -123,7 +137,11 @@ pub async fn expired(
     spare_sources(&summaries, &mut expired, observer);
     if !expired.is_empty() {
         spare_last_whole(repository, &summaries, &mut expired, observer).await?;
-        Box::pin(histories::spare_diverged(repository, &summaries, &mut expired, observer)).await?;
+        let histories = Box::pin(histories::spare_diverged(repository, &summaries, &mut expired, observer)).await?;
+        // Only now, because a pin ends, and the backup that proves a loss has to outlast it.
+        let pins = Pins::load(repository).await?;
+        expired.retain(|index| !pins.spares(&summaries[*index].id, observer));
+        Box::pin(histories.warn_of_last_backups(&expired)).await?;
     }
     let ids = |is_expired| {
         let chosen = (0..summaries.len()).filter(|index| expired.contains(index) == is_expired);
@@ -146,7 +164,7 @@ fn spare_sources(summaries: &[Summary], expired: &mut BTreeSet<usize>, observer:
     });
 }
 
-/// Takes the newest backup of each series that has all its chunks out of the `expired` indexes.
+/// Takes the newest backup that has all its chunks and stands for an expired one out of the `expired` indexes.
 async fn spare_last_whole(
     repository: &Repository,
     summaries: &[Summary],
@@ -159,12 +177,12 @@ async fn spare_last_whole(
     };
     let mut unproven = BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series()));
     for (index, summary) in summaries.iter().enumerate().rev() {
-        if !unproven.contains(&summary.series()) {
+        if !unproven.iter().any(|series| summary.series().replaces(series)) {
             continue;
         }
         let topics = repository.manifest(&summary.id).await?.contents.topics;
         if topics.iter().all(is_whole) && !has_damage(repository, &topics).await? {
-            unproven.remove(&summary.series());
+            unproven.retain(|series| !summary.series().replaces(series));
             expired.remove(&index);
         } else {
             observer.remark(&harmless(&format!(

@@ -197,7 +197,10 @@ def backups_share_chunks_and_damage_is_named(cx):
     assert all(fault.hits for fault in faults)
 
     backups.run("delete", "--keep", "1", code=REFUSED)
-    equal(len(as_estimated("delete", "--before", "2100-01-01", "--yes")["backups"]), 2)
+    equal(len(as_estimated("delete", "--before", "2100-01-01", "--yes")["backups"]), 1)
+    # The restore that has failed could still be continued.
+    [pinned] = {row["id"] for row in backups("list")} - {newest}
+    equal(as_estimated("delete", pinned, "--yes")["backups"], [pinned])
     assert intact in backups.chunks() and damaged not in backups.chunks()
     as_estimated("restore", "--prefix", "b.")
     equal(records(cx, f"b.{topic}"), records(cx, topic))

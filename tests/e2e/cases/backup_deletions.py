@@ -5,17 +5,21 @@ import pty
 import shutil
 import signal
 import subprocess
+import time
 
-from harness.backups import Backups, records
-from harness.commands import REFUSED
+from harness import commands
+from harness.backups import UNFINISHED, Backups, fill, records
+from harness.commands import INCOMPLETE, REFUSED
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines
 from harness.records import produce_all
-from harness.registry import breadth, case
+from harness.registry import Skipped, breadth, case
 from harness.store import S3, Directory, Proxy
 
 OWN = {"fresh": True, "only_chronik": True}
 MANIFESTS = "backups/manifests/"
+LEASES = "backups/leases/"
+NOBODY = 65534
 USAGE = 2
 
 
@@ -178,3 +182,72 @@ def a_backup_that_is_deleted_during_its_verification_is_not_damaged(cx):
     store.heal()
     said = " ".join(process.communicate(timeout=60)[0].split())
     assert process.returncode and "deleted during the verification" in said and "damaged" not in said.replace(cx.directory.name, ""), said
+
+
+@case(**OWN)
+def the_backup_of_an_unfinished_restore_stays(cx):
+    """No backup of the job has seen the restore."""
+    backups = Backups(cx, S3(cx))
+    fill(cx, topic := cx.topic(), 9)
+    needed, _ = (backups("create", topic)["backup"] for _ in range(2))
+    restore = ("restore", "--backup", needed, "--prefix", "old.")
+    process = backups.start_held("GET", *restore)
+    assert f"backup {needed} stays" in backups.run("delete", "--keep", 1, "--yes").error
+    process.kill()
+    backups.store.heal()
+    backups(*restore[:-1], "other.")
+    equal(backups("delete", "--keep", 1, "--yes")["backups"], [], "another restore has removed only its own pin")
+    assert "cannot go on" in " ".join(backups.run("delete", needed, "--dry-run").error.split())
+    backups(*restore)
+    equal(records(cx, f"old.{topic}"), records(cx, topic))
+    equal((backups("delete", "--keep", 1, "--yes")["backups"], backups.store.keys(LEASES)), ([needed], []))
+
+
+@case(**OWN)
+def the_pin_of_an_abandoned_restore_expires(cx):
+    backups = with_records(cx, store := Directory(cx))
+    old, _ = (backups("create")["backup"] for _ in range(2))
+    store.write(pin := f"{LEASES}restore.{old}.{'0' * 32}", b"")
+    for days, deleted in (6.9, []), (7.1, [old]):
+        os.utime(store.path / pin, (time.time() - days * 86400,) * 2)
+        equal(backups("delete", "--keep", 1, "--yes")["backups"], deleted)
+    equal(store.keys(LEASES), [])
+
+
+@breadth
+@case(**OWN)
+def a_restore_needs_no_right_to_write(cx):
+    backups = with_records(cx, store := S3(cx))
+    backups("create")
+    store.fail("forbidden", methods=("PUT", "POST", "DELETE"))
+    assert "cannot pin" in backups.run("restore", "--prefix", "old.").error
+    equal(records(cx, "old.orders"), records(cx, "orders"))
+
+
+@case(**OWN)
+def only_a_whole_backup_replaces_an_incomplete_one(cx):
+    backups = with_records(cx, store := Directory(cx))
+    closed = cx.topic(configs={UNFINISHED: "of a restore"})
+    incomplete = backups("create", code=INCOMPLETE)["backup"]
+    commands.run(cx, "topic", "delete", closed, "--yes")
+    produce_lines(cx, "orders", "later")
+    before = backups.chunks()
+    backups("create")
+    [chunk] = set(backups.chunks()) - set(before)
+    saved = store.read(chunk)
+    store.delete(chunk)
+    equal(backups("delete", "--keep", 1, "--yes")["backups"], [])
+    store.write(chunk, saved)
+    equal(backups("delete", "--keep", 2, "--yes")["backups"], [])
+    equal(backups("delete", "--keep", 1, "--yes")["backups"], [incomplete])
+
+
+@case(**OWN)
+def a_restore_writes_into_no_directory_of_another_user(cx):
+    """That user could not take a lease in a directory that root has made."""
+    if os.geteuid() != 0:
+        raise Skipped("only root can give the store to another user")
+    backups = with_records(cx, store := Directory(cx))
+    backups("create")
+    os.chown(store.path / "backups", NOBODY, NOBODY)
+    assert "belongs to another user" in " ".join(backups.run("restore", "--prefix", "old.").error.split())

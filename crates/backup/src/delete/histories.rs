@@ -14,33 +14,45 @@ use crate::progress::Observer;
 /// By the ID of a topic, its name and the index of its newest old backup.
 type LastBackups = BTreeMap<String, (String, usize)>;
 
-/// The backups that replace each other, by their indexes in `summaries`.
+/// The backups of one series and those that replace them, by their indexes in `summaries`.
 struct Series<'a> {
     repository: &'a Repository,
     summaries: &'a [Summary],
     /// Oldest first.
     members: Vec<usize>,
+    /// Of the series itself. The complete backups among the members of an incomplete one expire in their own series.
+    is_complete: bool,
     observer: &'a dyn Observer,
 }
 
+/// The series that have expired backups.
+pub(super) struct Histories<'a>(Vec<(LastBackups, Series<'a>)>);
+
 /// Takes the newest backup of each further history out of the `expired` indexes.
-pub(super) async fn spare_diverged(
-    repository: &Repository,
-    summaries: &[Summary],
+pub(super) async fn spare_diverged<'a>(
+    repository: &'a Repository,
+    summaries: &'a [Summary],
     expired: &mut BTreeSet<usize>,
-    observer: &dyn Observer,
-) -> Result<(), Error> {
+    observer: &'a dyn Observer,
+) -> Result<Histories<'a>, Error> {
     let mut compared = Vec::new();
     for series in BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series())) {
-        let members = (0..summaries.len()).filter(|index| summaries[*index].series() == series).collect();
-        let series = Series { repository, summaries, members, observer };
+        let members = (0..summaries.len()).filter(|index| summaries[*index].series().replaces(&series)).collect();
+        let series = Series { repository, summaries, members, is_complete: series.is_complete, observer };
         compared.push((series.spare(expired).await?, series));
     }
     spare_noted(summaries, expired, observer);
-    for (last_backups, series) in compared {
-        series.warn_of_last_backups(last_backups, expired).await?;
+    Ok(Histories(compared))
+}
+
+impl Histories<'_> {
+    /// Names the topics whose last backups are among those that are still `expired`.
+    pub(super) async fn warn_of_last_backups(self, expired: &BTreeSet<usize>) -> Result<(), Error> {
+        for (last_backups, series) in self.0 {
+            series.warn_of_last_backups(last_backups, expired).await?;
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 /// Spares the backups in which a later one has found lost records, and the newest with that note, which may be the only proof.
@@ -70,7 +82,8 @@ impl Series<'_> {
         let Some(&newest) = self.members.iter().rfind(|index| !expired.contains(index)) else {
             return Ok(last_backups);
         };
-        for &index in self.members.iter().filter(|index| expired.contains(index)) {
+        let is_own = |index: usize| self.summaries[index].series().is_complete == self.is_complete;
+        for &index in self.members.iter().filter(|index| expired.contains(index) && is_own(**index)) {
             let manifest = self.manifest(index).await?;
             old.push((index, ends_of(&manifest.contents.topics)));
             let with_records = manifest.contents.topics.into_iter().filter(|topic| topic.chunks().next().is_some());

@@ -26,6 +26,7 @@ mod moved;
 mod newer;
 mod omitted;
 mod others;
+mod pin;
 mod plan;
 mod reach;
 mod readers;
@@ -74,9 +75,11 @@ pub struct Restored {
     pub manifest: Manifest,
     /// The sizes of the journal's parts that follow its chunks.
     pub part_bytes: Vec<u64>,
+    /// The restore pins its backup in the store.
+    pub pins: bool,
 }
 
-/// Restores a backup or a point of the journal. It writes nothing to the store, and a dry run nothing to the cluster.
+/// Restores a backup or a point of the journal. It writes only a pin to the store, and a dry run writes nothing at all.
 pub async fn run(
     options: &RestoreOptions,
     cluster: &Cluster,
@@ -189,9 +192,11 @@ pub async fn run(
     let copies = wider.or(checked)?;
     let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
     foreign_ids.announce(observer);
+    // A journal expires its points itself, and the restore at the start of a node promises to write nothing to the store.
+    let pins = tail.adoption_number.is_none() && options.automatic_number.is_none();
     if options.transfer.dry_run {
         summary.lacks.extend(busy_groups);
-        return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes });
+        return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes, pins });
     }
     let journal = tail
         .adoption_number
@@ -199,6 +204,8 @@ pub async fn run(
         .unwrap_or_default();
     observer.remark(&harmless(&format!("restoring backup {} of cluster {}{journal}", summary.id, summary.cluster_id)));
     let work = async {
+        let saved = (&summary, contents.topics.as_slice());
+        let pin = if pins { Some(Box::pin(pin::write(saved, cluster, repository, observer)).await?) } else { None };
         restore_parts(cluster, &contents, &[Part::Settings, Part::Acls, Part::Users], observer).await?;
         topics::create(cluster, &missing).await?;
         let created = topics::prepare(cluster, &contents.topics).await?;
@@ -246,9 +253,9 @@ pub async fn run(
         observer.before_opening(&summary.lacks).await;
         // Denials come last, because they may apply to the user of the restore.
         lacks.extend(Box::pin(readers::deny_and_open(cluster, &copies, &contents.topics, observer)).await?);
-        Ok(lacks)
+        Ok((lacks, pin))
     };
-    let lacks = until_interrupted(Box::pin(work), observer).await.inspect_err(|error| {
+    let (lacks, pin) = until_interrupted(Box::pin(work), observer).await.inspect_err(|error| {
         if matches!(error, Error::OpenedMeanwhile(_)) {
             return readers::warn_of_missing(&copies, observer);
         }
@@ -260,8 +267,11 @@ pub async fn run(
         ));
         readers::warn_of_missing(&copies, observer);
     })?;
+    if let Some(pin) = pin {
+        Box::pin(pin.remove(&repository.store)).await;
+    }
     summary.lacks.extend(lacks);
-    Ok(Restored { manifest: Manifest { summary, contents }, part_bytes })
+    Ok(Restored { manifest: Manifest { summary, contents }, part_bytes, pins })
 }
 
 /// Returns the settings of a backup that could refuse its restore, or its other settings.

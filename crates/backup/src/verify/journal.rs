@@ -130,7 +130,7 @@ impl Verification<'_> {
                     }
                 }
                 let found = super::read_chunks(self.repository, &manifest, self.progress).await?;
-                if !found.is_empty() && self.has_vanished(id).await {
+                if !found.is_empty() && super::has_vanished(self.repository, id).await {
                     // Another backup may still name them.
                     found.iter().for_each(|found| _ = self.chunks.remove(&found.key));
                     return Ok(());
@@ -140,16 +140,11 @@ impl Verification<'_> {
                 summary = Some(manifest.summary);
             }
         }
-        if damage.is_empty() || !self.has_vanished(id).await {
+        if damage.is_empty() || !super::has_vanished(self.repository, id).await {
             self.backups.insert(id.to_owned(), summary.filter(|_| is_intact && damage.is_empty()));
             self.verdict.damage.extend(damage);
         }
         Ok(())
-    }
-
-    /// A backup may expire during the verification. The entries tell whether it is still needed.
-    async fn has_vanished(&self, id: &str) -> bool {
-        matches!(self.repository.check_exists(id).await, Err(BackupError::Missing(_)))
     }
 
     async fn check_entries(&mut self, last: &Head, last_number: u64) -> Result<(), Error> {

@@ -26,10 +26,15 @@ pub async fn run(repository: &Repository, manifest: &Manifest, observer: &dyn Ob
     let progress = Progress::default();
     let damaged = progress.during(observer, Box::pin(read_chunks(repository, manifest, &progress))).await?;
     let id = &manifest.summary.id;
-    if !damaged.is_empty() && matches!(repository.check_exists(id).await, Err(BackupError::Missing(_))) {
+    if !damaged.is_empty() && has_vanished(repository, id).await {
         return Err(no_backup(repository, &format!("{id}: it was deleted during the verification")));
     }
     Ok(damaged)
+}
+
+/// A backup may be deleted or expire during the verification.
+async fn has_vanished(repository: &Repository, id: &str) -> bool {
+    matches!(repository.check_exists(id).await, Err(BackupError::Missing(_)))
 }
 
 async fn read_chunks(repository: &Repository, manifest: &Manifest, progress: &Progress) -> Result<Vec<Damage>, Error> {

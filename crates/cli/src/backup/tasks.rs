@@ -59,7 +59,7 @@ pub(super) async fn restore(
     repository: &Repository,
 ) -> Result<Exit, Failure> {
     let options = arguments.options();
-    let Restored { manifest: Manifest { summary, contents }, part_bytes } =
+    let Restored { manifest: Manifest { summary, contents }, part_bytes, pins } =
         restore::run(&options, cluster, repository, &Terminal).await?;
     let report = if arguments.transfer.dry_run {
         let chunks = contents.topics.iter().flat_map(|topic| topic.chunks());
@@ -67,7 +67,9 @@ pub(super) async fn restore(
             .map(|(_, chunk)| chunk.size_bytes)
             .chain(part_bytes)
             .fold((0, 0), |sum, bytes| (sum.0 + 1, sum.1 + bytes));
-        Report::new("would be restored").planning(Operation::Get, requests, bytes)
+        let of_pin = [Operation::Put, Operation::Head, Operation::Delete].into_iter().filter(|_| pins);
+        let report = Report::new("would be restored").planning(Operation::Get, requests, bytes);
+        of_pin.fold(report, |report, operation| report.planning(operation, 1, 0))
     } else {
         Report::new("restored")
     };
@@ -144,12 +146,13 @@ pub(super) async fn delete(arguments: &DeleteArguments, repository: &Repository)
             )
             .await?
         }
-        wanted => delete::named(repository, wanted).await?,
+        wanted => delete::named(repository, wanted, &Terminal).await?,
     };
     let (report, chunks) = if arguments.dry_run {
-        let chunks = choice.plan(repository, &Terminal).await?;
-        let requests =
-            repository.store.deletion_requests(choice.ids.len()) + repository.store.deletion_requests(chunks.len());
+        let (chunks, pins) = choice.plan(repository, &Terminal).await?;
+        let requests = repository.store.deletion_requests(choice.ids.len())
+            + repository.store.deletion_requests(chunks.len())
+            + pins;
         (Report::new("would be deleted").planning_lease().planning(Operation::Delete, requests as u64, 0), chunks)
     } else {
         if !arguments.yes && !choice.ids.is_empty() {

@@ -163,17 +163,36 @@ pub fn restored_group_offset(committed: Offset, end_offset: Offset) -> Offset {
     committed.min(end_offset)
 }
 
+/// The backups of one job that are complete, or those that are not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Series<Job> {
+    pub job: Job,
+    pub is_complete: bool,
+}
+
+impl<Job: Eq> Series<Job> {
+    /// Returns whether a backup of this series stands for an `earlier` one. An incomplete one stands for no complete one.
+    pub fn replaces(&self, earlier: &Series<Job>) -> bool {
+        self.job == earlier.job && (self.is_complete || !earlier.is_complete)
+    }
+}
+
 /// Returns the indexes of the backups to delete. `backups` has the series and time of each, oldest first.
 ///
-/// Each series keeps its `keep` newest backups, and at least one. So the backups of a new, empty cluster, or of a few topics,
+/// A backup stays until `keep` later ones replace it, and at least one. So the backups of a new, empty cluster, or of a few topics,
 /// never displace the last complete one.
-pub fn expired_backups<S: Ord>(backups: &[(S, TimestampMs)], keep: usize, before_ms: TimestampMs) -> Vec<usize> {
-    let mut newer = BTreeMap::new();
+pub fn expired_backups<Job: Ord>(
+    backups: &[(Series<Job>, TimestampMs)],
+    keep: usize,
+    before_ms: TimestampMs,
+) -> Vec<usize> {
+    let mut later = BTreeMap::new();
     let is_expired = |index: &usize| {
-        let (series, time_ms) = &backups[*index];
-        let count = newer.entry(series).or_insert(0);
-        *count += 1;
-        *count > keep.max(1) && *time_ms < before_ms
+        let (Series { job, is_complete }, time_ms) = &backups[*index];
+        let (complete, all) = later.entry(job).or_insert((0, 0));
+        let replacements = if *is_complete { *complete } else { *all };
+        (*complete, *all) = (*complete + usize::from(*is_complete), *all + 1);
+        replacements >= keep.max(1) && *time_ms < before_ms
     };
     let mut expired: Vec<usize> = (0..backups.len()).rev().filter(is_expired).collect();
     expired.reverse();

@@ -44,9 +44,18 @@ fn the_next_marker_of_the_producer_decides() {
 #[test]
 fn each_series_keeps_its_newest_backup() {
     let backups = [("lost", 1), ("lost", 2), ("new", 3), ("new", 4), ("new", 5)];
+    let backups = backups.map(|(job, time_ms)| (Series { job, is_complete: true }, time_ms));
     assert_eq!(expired_backups(&backups, 0, 99), [0, 2, 3]);
     assert_eq!(expired_backups(&backups, 2, 99), [2]);
     assert_eq!(expired_backups(&backups, 1, 4), [0, 2]);
+}
+
+#[test]
+fn only_complete_backups_replace_a_complete_one() {
+    let backups = [true, false, true, false, false].map(|is_complete| (Series { job: (), is_complete }, 1));
+    assert_eq!(expired_backups(&backups, 1, 99), [0, 1, 3]);
+    assert_eq!(expired_backups(&backups, 2, 99), [1]);
+    assert_eq!(expired_backups(&backups[1..3], 1, 99), [0]);
 }
 
 #[test]

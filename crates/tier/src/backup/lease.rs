@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::BackupError;
 use crate::{ErrorKind, Store, StoreError};
 
-const LEASES: &str = "backups/leases";
+pub(super) const LEASES: &str = "backups/leases";
 /// Follows the key of a lease that could not be deleted.
 const ENDED: &str = ".ended";
 /// The lease of a killed command ends after this time, by the clock of the store.

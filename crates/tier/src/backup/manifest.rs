@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use chronik_state::backup::Series;
 use chronik_state::backup::anonymous::AnonymousAccess;
 use chronik_state::backup::exposure::AclMode;
 use serde::de::DeserializeOwned;
@@ -233,9 +234,10 @@ impl Manifest {
 impl Summary {
     pub const VERSION: u64 = 1;
 
-    /// Backups with the same series replace each other. An incomplete one replaces no complete one.
-    pub fn series(&self) -> (&str, &[String], &[String], bool, bool) {
-        (&self.cluster_id, &self.selection, &self.skipped, self.lacks.is_empty(), self.journal_number.is_some())
+    /// Returns the backups that this one replaces, and those that replace it.
+    pub fn series(&self) -> Series<(&str, &[String], &[String], bool)> {
+        let job = (&*self.cluster_id, &*self.selection, &*self.skipped, self.journal_number.is_some());
+        Series { job, is_complete: self.lacks.is_empty() }
     }
 
     pub(super) fn decode(key: &str, bytes: &[u8]) -> Result<Summary, BackupError> {

@@ -4,6 +4,7 @@ mod chunk;
 pub mod journal;
 mod lease;
 mod manifest;
+mod pin;
 mod replay;
 mod repository;
 #[cfg(test)]
@@ -15,6 +16,7 @@ pub use manifest::{
     Acl, Configs, Contents, Credential, Group, GroupOffset, Manifest, Partition, Quota, ServerState, Settings,
     StateRecord, Summary, Topic,
 };
+pub use pin::{PIN_DURATION, Pin};
 pub use replay::{Replay, first_after, has_earlier, has_marker_at};
 pub use repository::{Inventory, Repository};
 

@@ -9,7 +9,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use super::{BackupError, Chunk, LEASE_DURATION, Manifest, Summary, checksum};
 use crate::{ErrorKind, Store, StoreError};
 
-const ROOT: &str = "backups";
+pub(super) const ROOT: &str = "backups";
 const MANIFESTS: &str = "backups/manifests";
 pub(super) const DATA: &str = "backups/data";
 /// A listing reads so much of a manifest, and the rest only if the first line is longer.

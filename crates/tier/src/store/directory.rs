@@ -88,6 +88,12 @@ pub(super) async fn create(root: PathBuf) -> Result<()> {
     spawn_blocking(create).await?.map_err(|error| own(ErrorKind::Unavailable, error.to_string()))
 }
 
+/// Returns whether the user of this process owns the directory.
+pub(super) async fn is_own(root: PathBuf) -> bool {
+    let is_own = move || std::fs::metadata(root).is_ok_and(|found| found.uid() == rustix::process::geteuid().as_raw());
+    spawn_blocking(is_own).await.unwrap_or(false)
+}
+
 pub(super) async fn within<T>(timeout: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {
     let timed_out = |_| own(ErrorKind::Unavailable, format!("the file system did not respond in {timeout:?}"));
     tokio::time::timeout(timeout, request).await.map_err(timed_out)?

@@ -174,6 +174,12 @@ impl Store {
         self.shared.anchor.get().is_some()
     }
 
+    /// Returns whether the subdirectory `key` belongs to another user, who could not use the files and directories of this one.
+    pub async fn belongs_to_another_user(&self, key: &str) -> bool {
+        let Backend::Directory(root) = &self.shared.backend else { return false };
+        tokio::time::timeout(self.timeout(), directory::is_own(root.join(key))).await == Ok(false)
+    }
+
     /// Returns the free bytes of a directory that shares its disk with the node; `None` for any other store.
     pub async fn shared_free_bytes(&self) -> Option<u64> {
         let Backend::Directory(root) = &self.shared.backend else { return None };
