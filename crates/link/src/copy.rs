@@ -17,6 +17,7 @@ use chronik_state::link::{
 };
 use chronik_state::metadata::Image;
 use chronik_state::partition::epochs::EpochEnd;
+use chronik_state::stores::CatchUp;
 use chronik_wire::links::{Cause, Trouble};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -229,6 +230,7 @@ impl PartitionCopy {
         let catches_up = is_behind && batches.bytes() >= CATCH_UP_BYTES;
         let (mut position, mut bytes) = (None::<Position>, 0);
         let mut append = |batch: OwnedBatch| {
+            self.check_space(&batch, if is_behind { CatchUp::Spare } else { CatchUp::Ending })?;
             let appended = self.partition.append_mirrored(batch.as_valid(), catches_up).map_err(refused)?;
             position = Some(position.map_or(appended, |before| before.and(appended)));
             bytes += batch.bytes().len();
@@ -248,6 +250,16 @@ impl PartitionCopy {
             link.progress().copied_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         }
         result
+    }
+
+    /// A copy can come faster than the node looks at its disk, so it keeps the margin of a replica that catches up (ADR 0125).
+    fn check_space(&self, batch: &OwnedBatch, catch_up: CatchUp) -> Result<(), Trouble> {
+        self.partition.log.expect_catch_up(batch.bytes().len() as u64);
+        if !self.partition.log.lacks_catch_up_space(catch_up) {
+            return Ok(());
+        }
+        let detail = "the disk of the mirror's leader is full or nearly so, and the backlog waits for free space there";
+        Err(trouble(Cause::Refused, detail))
     }
 
     pub(crate) fn pause(&self) {

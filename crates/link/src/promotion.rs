@@ -122,25 +122,28 @@ async fn round(
         let Stages { closing, may_close, failure, promotion } = promotions.entry((id, mirror.since_ms)).or_default();
         let fence = match fence.transpose() {
             Some(fence) => fence,
-            None => match closing.on_ends(&partitions).err().map(|it| it.to_string()).or_else(|| trouble(&view, id)) {
-                None if *may_close => {
-                    let fence = make_read_only(&source, &topic.name).await;
-                    // The next attempt needs new checks, unless it cannot close the source either.
-                    *may_close = matches!(fence, Ok(Fence::Unavailable));
-                    *failure = fence.as_ref().err().map(failure_to_close);
-                    fence
+            None => {
+                let lag = closing.on_ends(&partitions, now_ms).err();
+                match lag.map(|it| it.to_string()).or_else(|| trouble(&view, id)) {
+                    None if *may_close => {
+                        let fence = make_read_only(&source, &topic.name).await;
+                        // The next attempt needs new checks, unless it cannot close the source either.
+                        *may_close = matches!(fence, Ok(Fence::Unavailable));
+                        *failure = fence.as_ref().err().map(failure_to_close);
+                        fence
+                    }
+                    None => {
+                        caught_up.insert(id, topic.clone());
+                        obstacles.extend(failure.clone().map(|failure| (id, failure)));
+                        continue;
+                    }
+                    Some(obstacle) => {
+                        (*may_close, *promotion) = Default::default();
+                        obstacles.insert(id, stays_open(&obstacle));
+                        continue;
+                    }
                 }
-                None => {
-                    caught_up.insert(id, topic.clone());
-                    obstacles.extend(failure.clone().map(|failure| (id, failure)));
-                    continue;
-                }
-                Some(obstacle) => {
-                    (*may_close, *promotion) = Default::default();
-                    obstacles.insert(id, stays_open(&obstacle));
-                    continue;
-                }
-            },
+            }
         };
         match fence.map(|fence| promotion.on_ends(fence, &partitions, now_ms)) {
             Err(error) => _ = obstacles.insert(id, failure_to_close(&error)),

@@ -176,7 +176,8 @@ impl Links {
             let found = round.findings.get(&*topic.name).filter(|(id, _)| *id == Some(topic.id));
             let finding = found
                 .map(|(_, finding)| finding)
-                .filter(|finding| !matches!(finding, Finding::NameTaken | Finding::Reversible));
+                .filter(|finding| !matches!(finding, Finding::NameTaken | Finding::Reversible))
+                .filter(|finding| **finding != Finding::SourceClosed || mirror.may_have_closed_source);
             if let Some(Finding::SourceGone(Some(successor)) | Finding::OtherCluster(Some(successor))) = finding {
                 state.successor = Some(SourceTopic {
                     cluster_id: successor.cluster_id.clone(),
@@ -273,7 +274,7 @@ fn phase_of(phase: Phase) -> wire::Phase {
 }
 
 fn is_about_mirror(finding: &Finding) -> bool {
-    matches!(finding, Finding::SourceGone(_) | Finding::OtherCluster(_))
+    matches!(finding, Finding::SourceGone(_) | Finding::OtherCluster(_) | Finding::SourceClosed)
 }
 
 /// Returns the trouble that a finding of the metadata leader is shown as.
@@ -290,5 +291,9 @@ pub(crate) fn trouble_of(finding: &Finding) -> Trouble {
         Finding::NameTaken => trouble(Cause::NameTaken, "this cluster has another topic with that name"),
         Finding::Reversible => trouble(Cause::Reversible, "the source has opened its mirror of this cluster's topic"),
         Finding::Refused(why) => trouble(Cause::Refused, why.trim_end_matches('.')),
+        Finding::SourceClosed => trouble(
+            Cause::SourceClosed,
+            "the source is still read-only after a cancelled promotion, so neither cluster accepts records",
+        ),
     }
 }

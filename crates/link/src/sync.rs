@@ -248,6 +248,7 @@ fn log_changes(link: &str, before: &Round, after: &Round) {
     let new = after.findings.iter().filter(|(name, found)| before.findings.get(*name) != Some(found));
     for (name, (_, finding)) in new.take(NOTES_MAX) {
         let found = trouble_of(finding);
-        warn!(link, topic = printable(name), state = found.cause().name(), "the topic is not copied: {}", found.detail);
+        let effect = if *finding == Finding::SourceClosed { "has not moved" } else { "is not copied" };
+        warn!(link, topic = printable(name), state = found.cause().name(), "the topic {effect}: {}", found.detail);
     }
 }

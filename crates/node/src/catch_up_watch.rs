@@ -51,7 +51,9 @@ impl CatchUpWatch {
         for store in self.stores.online() {
             self.log_changes(store, &image, &mut seen.warned);
             let mut behind = self.behind_without_space(store, &image);
-            if !behind.is_empty() {
+            // The backlog of a mirror waits for space too.
+            let may_hold_mirror = store.storage.lacks_catch_up_space() && image.links().mirrors().next().is_some();
+            if !behind.is_empty() || may_hold_mirror {
                 store.check_space_soon();
             }
             seen.behind.extend(behind.iter().map(|(id, _)| *id));

@@ -374,6 +374,11 @@ pub fn way_out(cause: Cause, topic: &str) -> String {
                                    it there"
                 .to_owned()
         }
+        Cause::SourceClosed => format!(
+            "{} completes the move. To stay at the source, run `chronik-server topic set SOURCE_TOPIC --unset \
+             chronik.read.only` there",
+            run("promote")
+        ),
         Cause::Reversible => format!("{} makes this topic a mirror of the opened one", run("reverse")),
     }
 }

@@ -301,6 +301,8 @@ pub enum Cause {
     Reversible = 14,
     /// The mirror has deleted records that its source still has.
     Shortened = 15,
+    /// A cancelled promotion has left the source read-only. The copy goes on.
+    SourceClosed = 16,
 }
 
 impl Cause {
@@ -323,6 +325,7 @@ impl Cause {
             Cause::OpenTransaction => "OPEN_TRANSACTION",
             Cause::Reversible => "REVERSIBLE",
             Cause::Shortened => "SHORTENED",
+            Cause::SourceClosed => "SOURCE_CLOSED",
         }
     }
 }

@@ -23,6 +23,7 @@ from harness.links import (
     refuses_promote,
     shows_trouble,
     start,
+    wait_for_obstacle,
     wait_for_round,
     wait_until_equal,
     wait_until_well,
@@ -393,10 +394,6 @@ def a_mirror_without_a_leader_is_not_promoted(cx):
     for options in ("--dry-run",), ("--timeout", "30s"):
         assert "without a leader" in west.link("promote", topic, *options, code=commands.REFUSED).error
     assert config_values(east, "topic", topic).get(READ_ONLY) != "true"
-
-
-def wait_for_obstacle(site, text):
-    eventually(lambda: any(text in (row.get("obstacle") or "") for row in site.status()["topics"]), site.status, 60)
 
 
 @case(**OWN)

@@ -214,6 +214,10 @@ def shows_trouble(site, topic, state, fix):
     return row
 
 
+def wait_for_obstacle(site, text):
+    eventually(lambda: any(text in (row.get("obstacle") or "") for row in site.status()["topics"]), site.status, 60)
+
+
 def wait_until_well(site, topic, state="COPYING"):
     site.wait_for_state(topic, state)
     eventually(lambda: not site.link_problems(), lambda: f"the problems end: {site.link_problems()}")

@@ -60,6 +60,7 @@ const TONES = {
   OVERTAKEN: "warning",
   SHORTENED: "warning",
   OPEN_TRANSACTION: "warning",
+  SOURCE_CLOSED: "bad",
 };
 
 /** @type {Record<string, (topic: Topic) => boolean>} */

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use chronik_client::Cluster;
-use chronik_client::links::Action;
+use chronik_client::links::{Action, Cause};
 use chronik_operations::links::{MirrorStatus, gather, is_mirror};
 
 use super::arguments::ChangeArguments;
@@ -48,7 +48,8 @@ pub(super) async fn run(arguments: &ChangeArguments, cluster: &Cluster) -> Resul
             print::remark(&format!("warning: link `{}`: {}", escaped(&link.name), escaped(note)));
         }
     }
-    let is_fed = |link: &str| closed.iter().any(|mirror| mirror.topic.source.link == link && mirror.trouble.is_none());
+    let is_copied = |mirror: &MirrorStatus| mirror.trouble.as_ref().is_none_or(|it| it.cause() == Cause::SourceClosed);
+    let is_fed = |link: &str| closed.iter().any(|mirror| mirror.topic.source.link == link && is_copied(mirror));
     for link in status.links.iter().filter(|link| link.state == "UP" && is_fed(&link.name)) {
         print::remark(&format!(
             "note: the source of link `{}` answers, and a failover does not stop its producers. `chronik-server link \

@@ -162,8 +162,12 @@ fn lasting_trouble(mirror: &MirrorStatus) -> Option<String> {
     // The worst trouble may be a passing one, and hide another.
     let of_partitions = topic.partitions.iter().filter_map(|partition| partition.trouble.as_ref());
     let mut troubles = mirror.trouble.iter().chain(&topic.trouble).chain(of_partitions);
-    let trouble = troubles
-        .find(|trouble| !matches!(trouble.cause(), Cause::Unreachable | Cause::OpenTransaction | Cause::Reversible))?;
+    let trouble = troubles.find(|trouble| {
+        !matches!(
+            trouble.cause(),
+            Cause::Unreachable | Cause::OpenTransaction | Cause::Reversible | Cause::SourceClosed
+        )
+    })?;
     let (state, fix) = (trouble.cause().name(), way_out(trouble.cause(), &topic.name));
     Some(format!("topic `{}` is {state}: {}; fix: {fix}", escaped(&topic.name), escaped(&trouble.detail)))
 }

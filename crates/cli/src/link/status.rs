@@ -141,7 +141,9 @@ fn link_findings(status: &LinksStatus, link: &LinkStatus, is_troubled: bool) -> 
     let blocks = |(cause, names): (&Cause, &Vec<&str>)| {
         format!("{} blocks a promotion of {}", cause.name(), listed("topic", names))
     };
-    lines.extend(blocked.iter().filter(|(cause, _)| **cause != Cause::Reversible).map(blocks));
+    lines.extend(
+        blocked.iter().filter(|(cause, _)| !matches!(cause, Cause::Reversible | Cause::SourceClosed)).map(blocks),
+    );
     section("Link", &link.name, &lines)
 }
 

@@ -48,6 +48,8 @@ struct Mirror {
     source_has_registry_copy: bool,
     #[prost(bool, tag = "9")]
     has_foreign_ids: bool,
+    #[prost(bool, tag = "10")]
+    may_have_closed_source: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -131,7 +133,15 @@ impl TryFrom<Link> for LinkRecord {
 
 impl From<&state::Mirror> for Mirror {
     fn from(
-        &state::Mirror { ref source, phase, since_ms, was_compacted, source_has_registry_copy, has_foreign_ids }: &state::Mirror,
+        &state::Mirror {
+            ref source,
+            phase,
+            since_ms,
+            was_compacted,
+            source_has_registry_copy,
+            has_foreign_ids,
+            may_have_closed_source,
+        }: &state::Mirror,
     ) -> Self {
         let state::Source { link, cluster_id, topic, topic_id } = source.clone();
         Mirror {
@@ -144,6 +154,7 @@ impl From<&state::Mirror> for Mirror {
             was_compacted,
             source_has_registry_copy,
             has_foreign_ids,
+            may_have_closed_source,
         }
     }
 }
@@ -160,6 +171,7 @@ impl TryFrom<Mirror> for state::Mirror {
             was_compacted: mirror.was_compacted,
             source_has_registry_copy: mirror.source_has_registry_copy,
             has_foreign_ids: mirror.has_foreign_ids,
+            may_have_closed_source: mirror.may_have_closed_source,
         })
     }
 }
@@ -267,6 +279,7 @@ mod tests {
                 was_compacted: true,
                 source_has_registry_copy: true,
                 has_foreign_ids: true,
+                may_have_closed_source: true,
             })
         };
         records.extend(state::Phase::ALL.map(|phase| LinkRecord::Mirror { topic, mirror: mirror(phase) }));

@@ -189,12 +189,7 @@ impl Partition {
         if refuses_batch(current.is_closed, batch.is_control()) {
             return Err(ProduceError::Closed);
         }
-        if let Some(link) = &current.mirror_link {
-            return Err(ProduceError::Mirror(link.clone()));
-        }
-        if current.is_read_only && !batch.is_control() {
-            return Err(ProduceError::ReadOnly);
-        }
+        check_writable(&current, batch.is_control())?;
         let appended = self.log.append_checked(batch, max_timestamp, Append { leader_epoch, now_ms, sync, privileged }, admission)?;
         if link.is_some() && !appended.duplicate {
             // On its way to the followers while it is on its way to this node's disk.
@@ -219,6 +214,15 @@ impl From<AppendError> for ProduceError {
             AppendError::Producer(error) => ProduceError::Producer(error),
             other => ProduceError::Log(other),
         }
+    }
+}
+
+/// Fails for a mirror, and for a read-only topic unless the batch is a marker: its open transactions can still end.
+pub(super) fn check_writable(settings: &TopicSettings, is_control: bool) -> Result<(), ProduceError> {
+    match &settings.mirror_link {
+        Some(link) => Err(ProduceError::Mirror(link.clone())),
+        None if settings.is_read_only && !is_control => Err(ProduceError::ReadOnly),
+        None => Ok(()),
     }
 }
 

@@ -37,6 +37,8 @@ impl Partition {
         bumps_epoch: bool,
     ) -> Result<Option<Guard>, ProduceError> {
         self.epoch_as_leader().filter(|_| !self.rebuilds_transactions()).ok_or(ProduceError::NotLeader)?;
+        // The coordinator would add the partition, and each abort of a producer that retries would move the end of a closed log.
+        super::append::check_writable(&self.settings(), false)?;
         let batch = ProducerBatch {
             producer_id,
             producer_epoch,

@@ -150,7 +150,10 @@ impl Controller {
         };
         let since_ms = phase_start(mirror.since_ms, now_ms);
         let enter = |phase| {
-            let mirror = (mirror.phase != phase).then(|| Mirror { phase, since_ms, ..Mirror::clone(mirror) });
+            let may_have_closed_source = matches!(phase, Phase::Copying | Phase::Paused)
+                && (mirror.phase == Phase::Promoting || mirror.may_have_closed_source);
+            let next = || Mirror { phase, since_ms, may_have_closed_source, ..Mirror::clone(mirror) };
+            let mirror = (mirror.phase != phase).then(next);
             Vec::from_iter(mirror.map(|mirror| Record::Link(LinkRecord::Mirror { topic: id, mirror: Some(mirror) })))
         };
         match command {
@@ -181,6 +184,7 @@ impl Controller {
                         was_compacted: false,
                         source_has_registry_copy: false,
                         has_foreign_ids,
+                        may_have_closed_source: mirror.phase == Phase::Promoting || mirror.may_have_closed_source,
                     },
                 )
             }
@@ -228,6 +232,7 @@ impl Controller {
             was_compacted: false,
             source_has_registry_copy: false,
             has_foreign_ids: false,
+            may_have_closed_source: false,
         };
         // A new leader may have records that the comparison has not listed.
         let compared = match &reversal.kept {

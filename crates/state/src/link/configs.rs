@@ -87,6 +87,11 @@ impl Topic {
     pub fn mirror_link(&self) -> Option<&str> {
         self.configs.get(MIRROR_CONFIG).map(String::as_str)
     }
+
+    /// Returns whether it has `chronik.read.only`.
+    pub fn is_read_only(&self) -> bool {
+        is_read_only(&self.configs)
+    }
 }
 
 impl Image {

@@ -35,6 +35,8 @@ pub struct Mirror {
     pub source_has_registry_copy: bool,
     /// Its source may have records whose schema IDs are not those of the copied registry.
     pub has_foreign_ids: bool,
+    /// Its promotion was cancelled, and may have left the source read-only.
+    pub may_have_closed_source: bool,
 }
 
 /// The stage in the life of a mirror.

@@ -1,9 +1,10 @@
 //! The planned opening of one mirror, which loses no record.
 //!
 //! ```text
-//!   backlog copied ──▶ source closed ──▶ copy reaches its end ──▶ group offsets copied ──▶ the same ends once more ──▶ open
+//!   copy keeps up ──▶ source closed ──▶ copy reaches its end ──▶ group offsets copied ──▶ the same ends once more ──▶ open
 //! ```
 
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Range;
@@ -14,6 +15,8 @@ use crate::rule::{Rule, upheld};
 
 /// The time for which the ends of a source that cannot be made read-only have to stand still.
 pub const QUIET_MS: i64 = 3_000;
+/// An open source is closed only while the copy is at most so far behind it.
+const CLOSING_LAG_MS: i64 = 3_000;
 
 /// Whether the source refuses producers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,7 +58,7 @@ pub enum Obstacle {
     NoLeader(PartitionIndex),
     /// The offsets that are left, in all partitions.
     Behind(i64),
-    /// The same for the offsets that an open source had when the promotion began.
+    /// The same for the offsets that an open source had a moment ago.
     Backlog(i64),
     Unchecked(PartitionIndex),
     SourceIsWritten,
@@ -79,12 +82,16 @@ pub struct Promotion {
 }
 
 /// The first stage of a promotion. Neither cluster accepts records once the source is closed, so the copy first has to show
-/// that it can reach the source's end.
+/// that it keeps up with the source's producers.
 #[derive(Debug, Clone, Default)]
 pub struct Closing {
-    /// By partition, the first end that the source has told. Its producers go on.
-    first_ends: Vec<Offset>,
+    /// By partition.
+    recent: Vec<RecentEnds>,
 }
+
+/// The last ends that the source has told for one partition, each with its time, oldest first.
+#[derive(Debug, Clone, Default)]
+struct RecentEnds(VecDeque<(TimestampMs, Offset)>);
 
 impl Promotion {
     /// Takes one reading of all partitions of the source, by their indexes.
@@ -117,15 +124,16 @@ impl Promotion {
 
 impl Closing {
     /// Takes one reading of all partitions, and returns the reason why the source stays open.
-    pub fn on_ends(&mut self, partitions: &[PartitionEnds<'_>]) -> Result<(), Obstacle> {
+    pub fn on_ends(&mut self, partitions: &[PartitionEnds<'_>], now_ms: TimestampMs) -> Result<(), Obstacle> {
+        self.recent.resize_with(partitions.len(), RecentEnds::default);
+        for (recent, partition) in self.recent.iter_mut().zip(partitions) {
+            recent.note(partition.source.map(|(_, end_offset)| end_offset), now_ms);
+        }
         let (mut behind, mut unchecked) = (0_i64, None);
-        for (index, partition) in (0..).zip(partitions) {
+        for ((index, partition), recent) in (0..).zip(partitions).zip(&self.recent) {
             let Position { end_offset, high_watermark, is_checked } = partition.position(index)?;
-            if self.first_ends.len() == index as usize {
-                self.first_ends.push(end_offset);
-            }
             // The source may have been truncated since.
-            let wanted = end_offset.min(self.first_ends[index as usize]);
+            let wanted = recent.0.front().map_or(end_offset, |(_, earlier)| end_offset.min(*earlier));
             behind = behind.saturating_add(wanted.saturating_sub(high_watermark).max(0));
             unchecked = unchecked.or((!is_checked).then_some(index));
         }
@@ -134,6 +142,17 @@ impl Closing {
             Some(index) => Err(Obstacle::Unchecked(index)),
             None => Ok(()),
         }
+    }
+}
+
+impl RecentEnds {
+    /// Keeps the reading before this one whatever its age: no copy reaches the present end of a source with steady producers.
+    fn note(&mut self, end_offset: Option<Offset>, now_ms: TimestampMs) {
+        let Some(end_offset) = end_offset else { return self.0.clear() };
+        while self.0.len() > 1 && now_ms - self.0[0].0 > CLOSING_LAG_MS {
+            self.0.pop_front();
+        }
+        self.0.push_back((now_ms, end_offset));
     }
 }
 
@@ -184,7 +203,8 @@ impl fmt::Display for Obstacle {
             }
             Obstacle::Backlog(offsets) => write!(
                 f,
-                "{offsets} offsets are not copied yet; if that lasts, look for an open transaction or missing replicas at the source"
+                "{offsets} offsets are not copied yet; if that lasts, stop the producers that are faster than the copy, or look for \
+                 an open transaction or missing replicas at the source"
             ),
             Obstacle::Unchecked(index) => write!(f, "partition {index} is being compared with its source's leader"),
             Obstacle::SourceIsWritten => write!(f, "the source's end has to stand still for {} s", QUIET_MS / 1000),

@@ -312,15 +312,62 @@ fn a_source_stays_open_until_the_copy_has_reached_its_first_ends() {
     let (stored, mut closing) = (MirrorPartition::default(), Closing::default());
     let at = |end, copied| PartitionEnds { source: Some((0, end)), copy: Some((copied, Some(0))), stored: &stored };
     assert_eq!(
-        closing.on_ends(&[at(9, 3), PartitionEnds { source: None, ..at(5, 5) }]),
+        closing.on_ends(&[at(9, 3), PartitionEnds { source: None, ..at(5, 5) }], 0),
         Err(Obstacle::NoSourceLeader(1))
     );
-    assert_eq!(closing.on_ends(&[PartitionEnds { copy: None, ..at(9, 3) }, at(5, 5)]), Err(Obstacle::NoLeader(0)));
-    assert_eq!(closing.on_ends(&[at(20, 3), at(5, 4)]), Err(Obstacle::Backlog(7)));
-    assert_eq!(closing.on_ends(&[at(30, 9), at(8, 5)]), Ok(()), "producers go on");
-    assert_eq!(closing.on_ends(&[at(30, 9), at(4, 4)]), Ok(()), "the source was truncated");
+    assert_eq!(closing.on_ends(&[PartitionEnds { copy: None, ..at(9, 3) }, at(5, 5)], 0), Err(Obstacle::NoLeader(0)));
+    assert_eq!(closing.on_ends(&[at(20, 3), at(5, 4)], 0), Err(Obstacle::Backlog(7)));
+    assert_eq!(closing.on_ends(&[at(30, 9), at(8, 5)], 0), Ok(()), "producers go on");
+    assert_eq!(closing.on_ends(&[at(30, 9), at(4, 4)], 0), Ok(()), "the source was truncated");
     let other_leader = PartitionEnds { source: Some((1, 8)), ..at(8, 5) };
-    assert_eq!(closing.on_ends(&[at(30, 9), other_leader]), Err(Obstacle::Unchecked(1)));
+    assert_eq!(closing.on_ends(&[at(30, 9), other_leader], 0), Err(Obstacle::Unchecked(1)));
     let overtaken = MirrorPartition { missed_offsets: 1, ..MirrorPartition::default() };
-    assert_eq!(closing.on_ends(&[PartitionEnds { stored: &overtaken, ..at(30, 30) }]), Err(Obstacle::Incomplete(0)));
+    assert_eq!(closing.on_ends(&[PartitionEnds { stored: &overtaken, ..at(30, 30) }], 0), Err(Obstacle::Incomplete(0)));
+}
+
+#[test]
+fn a_source_stays_open_while_its_producers_outrun_the_copy() {
+    let (stored, mut closing) = (MirrorPartition::default(), Closing::default());
+    let mut read = |end, copied, now_ms| {
+        let ends = PartitionEnds { source: Some((0, end)), copy: Some((copied, Some(0))), stored: &stored };
+        closing.on_ends(&[ends], now_ms)
+    };
+    for second in 0..20 {
+        assert!(read(100 + 20 * second, 10 * second, 1_000 * second).is_err(), "second {second}");
+    }
+    assert_eq!(read(500, 439, 20_000), Err(Obstacle::Backlog(1)));
+    assert_eq!(read(520, 460, 21_000), Ok(()), "the end of 3 s ago");
+    assert_eq!(read(900, 519, 40_000), Err(Obstacle::Backlog(1)));
+    assert_eq!(read(999, 900, 60_000), Ok(()), "the end of the reading before a slow round");
+}
+
+#[test]
+fn a_cancelled_promotion_reports_its_closed_source_until_that_opens() {
+    let round = |controller: &mut Controller, own: &str, now_ms| {
+        let topic = SourceTopic {
+            name: "t".into(),
+            id: TopicId([3; 16]),
+            partitions: 2,
+            own: configs(own),
+            ..Default::default()
+        };
+        let source = SourceCluster { cluster_id: "east".into(), topics: vec![topic], ..SourceCluster::default() };
+        let decision = controller.sync_topics("east", &selection("*", ""), &source, &mut || MIRROR, (0, now_ms));
+        apply(controller, &decision.records);
+        decision.reply.get("t") == Some(&Finding::SourceClosed)
+    };
+    let (mut controller, closed) = (with_mirror(), "chronik.read.only=true");
+    assert!(!round(&mut controller, closed, 9), "its operator has closed it");
+    command(&mut controller, Command::Promote);
+    assert!(!round(&mut controller, closed, 9));
+    command(&mut controller, Command::Pause);
+    assert!(!round(&mut controller, "", 9));
+    assert!(round(&mut controller, closed, 9), "the request of the promotion has arrived late");
+    command(&mut controller, Command::Resume);
+    assert!(round(&mut controller, closed, 900_000));
+    command(&mut controller, Command::Promote);
+    assert!(!round(&mut controller, closed, 900_000));
+    command(&mut controller, Command::Resume);
+    assert!(!round(&mut controller, "", 900_000));
+    assert!(!round(&mut controller, closed, 900_000), "its operator has closed it again");
 }

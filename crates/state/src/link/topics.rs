@@ -25,6 +25,8 @@ use crate::table::{KEY_SCOPE_CONFIG, KeyScope, TABLE_CONFIG};
 
 /// After so many records a round leaves the other new topics to the next one.
 const RECORDS_PER_ROUND: usize = 2_000;
+/// The request by which a promotion closes its source may arrive so long after the cancellation.
+const LATE_CLOSING_MS: i64 = 60_000;
 
 /// The source, as its metadata describes it.
 #[derive(Debug, Clone, Default)]
@@ -72,6 +74,8 @@ pub enum Finding {
     Reversible,
     /// This cluster refuses the topic, its partitions or its configs.
     Refused(String),
+    /// The copy goes on, but a cancelled promotion has left the source read-only. Neither cluster accepts records.
+    SourceClosed,
 }
 
 /// The cluster from which the mirrors of a link were copied, if the link now reaches another.
@@ -179,6 +183,9 @@ impl Controller {
                     let mut next = mirror.clone();
                     next.source_has_registry_copy |= has_registry_copy && found.is_opened_from(image);
                     next.has_foreign_ids |= has_foreign_ids(found);
+                    let is_closed = is_read_only(&found.own);
+                    next.may_have_closed_source &= is_closed || now_ms - mirror.since_ms < LATE_CLOSING_MS;
+                    let closed = (is_closed && next.may_have_closed_source).then_some(Finding::SourceClosed);
                     if next != *mirror {
                         round.take(alloc::vec![Record::Link(LinkRecord::Mirror {
                             topic: topic.id,
@@ -186,7 +193,7 @@ impl Controller {
                         })]);
                     }
                     let follows = mirror.phase.copies().then(|| round.follow(topic, found, next_offset));
-                    follows.and_then(Result::err).map(refused)
+                    follows.and_then(Result::err).map(refused).or(closed)
                 }
                 None if source.denied.contains(&mirror.source.topic) => Some(Finding::Denied),
                 _ => Some(Finding::SourceGone(successor())),
@@ -225,6 +232,7 @@ impl Controller {
                 was_compacted: false,
                 source_has_registry_copy: false,
                 has_foreign_ids: has_foreign_ids(topic),
+                may_have_closed_source: false,
             };
             let finding = match image.topic(&name) {
                 _ if topic.is_opened_from(image) && topic.may_have_original(image) => Some(Finding::Reversible),

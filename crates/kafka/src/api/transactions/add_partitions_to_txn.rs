@@ -80,7 +80,8 @@ async fn add(
     topics.collect()
 }
 
-/// Returns one code for each partition if a producer lacks a right. It never has one for an internal topic.
+/// Returns one code for each partition if a producer lacks a right, or a topic takes no records. It never has a right for an
+/// internal topic. The marker of an added partition would move the end of a read-only log, which a promotion waits for.
 fn denials(request: &Request<'_, TransactionApis>, asked: &AddPartitionsToTxnTransaction) -> Option<Vec<ErrorCode>> {
     if request.version() >= SEVERAL_TRANSACTIONS_VERSION {
         return None;
@@ -88,12 +89,15 @@ fn denials(request: &Request<'_, TransactionApis>, asked: &AddPartitionsToTxnTra
     let of_id = request.check(Operation::Write, Resource::TransactionalId(&asked.transactional_id));
     let (image, mut codes) = (request.apis.metadata.image(), Vec::new());
     for topic in &asked.topics {
-        let stores_schemas = image.topic(&topic.name).is_some_and(|found| found.stores_schemas());
+        let found = image.topic(&topic.name);
+        let stores_schemas = found.is_some_and(|found| found.stores_schemas());
         let checked = of_id.and_then(|()| match topic_name::is_internal(&topic.name) || stores_schemas {
             true => Err(ErrorCode::TopicAuthorizationFailed),
             false => request.check(Operation::Write, Resource::Topic(&topic.name)),
         });
-        codes.resize(codes.len() + topic.partitions.len(), checked.err().unwrap_or(ErrorCode::OperationNotAttempted));
+        let refusal = found.is_some_and(|found| found.is_read_only()).then_some(ErrorCode::PolicyViolation);
+        let code = checked.err().or(refusal).unwrap_or(ErrorCode::OperationNotAttempted);
+        codes.resize(codes.len() + topic.partitions.len(), code);
     }
-    (of_id.is_err() || codes.contains(&ErrorCode::TopicAuthorizationFailed)).then_some(codes)
+    (of_id.is_err() || codes.iter().any(|code| *code != ErrorCode::OperationNotAttempted)).then_some(codes)
 }

@@ -46,6 +46,7 @@ fn set_mirror(site: &mut Controller, name: &str, (from, topic): (&str, &str), ph
             was_compacted: false,
             source_has_registry_copy: false,
             has_foreign_ids: false,
+            may_have_closed_source: false,
         }),
     }));
     apply(site, &records);
