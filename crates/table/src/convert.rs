@@ -308,6 +308,7 @@ impl Converter {
             self.progress.count_superseded(1);
         }
         if has_one_row && order == Some(KeyOrder::Earlier) {
+            self.progress.recent_deletions.pass(record.partition, record.offset, record.value.is_none(), false);
             return Ok(());
         }
         let row = loop {
@@ -321,6 +322,9 @@ impl Converter {
         };
         if let Some(has_json) = self.registry.has_json_subject.take() {
             self.progress.pass_subject(has_json, record.partition as usize, record.offset, self.reading)?;
+        }
+        if order.is_some() {
+            self.progress.recent_deletions.pass(record.partition, record.offset, record.value.is_none(), row.is_none());
         }
         if has_one_row && order == Some(KeyOrder::Overtaken) {
             self.lend_values(record, stamp, row);
@@ -367,6 +371,9 @@ impl Converter {
                 is_ambiguous = others.len() + usize::from(replaced.is_some()) > 1;
                 if has_one_row && order == KeyOrder::Later {
                     self.progress.count_superseded(others.len());
+                    if output.doubted.count() > 0 {
+                        output.doubted.forget(keys.hash(key));
+                    }
                     for other in others {
                         let moved = keys.remove(other, Some(key));
                         output.bury(

@@ -1,9 +1,13 @@
 //! The writer's progress as JSON, in a table property and in the summary of each of its snapshots (docs/format.md).
 
+use std::collections::BTreeMap;
+
 use chronik_iceberg::{Properties, TableMetadata};
 use chronik_runtime::ids::{format_id, parse_id};
 use chronik_state::ids::TopicId;
-use chronik_state::table::{Found, LastRecord, Mode, Origin, Position, Progress, RecentTimes, Runs, Unread};
+use chronik_state::table::{
+    DeletionSpan, Found, LastRecord, Mode, Origin, Position, Progress, RecentDeletions, RecentTimes, Runs, Unread,
+};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const PROPERTY: &str = "chronik.progress";
@@ -81,6 +85,26 @@ struct Stored {
     last_records: Vec<(i32, i64, i64, u32)>,
     #[serde(default, skip_serializing_if = "is_default")]
     superseded_records: u64,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    deletions: Vec<StoredSpan>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    older_deletions: Vec<StoredSpan>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    awaited_offsets: Vec<i64>,
+}
+
+/// A partition, and the fields of its [`DeletionSpan`].
+type StoredSpan = (i32, i64, i64, Option<u64>);
+
+fn store_spans(spans: &BTreeMap<i32, DeletionSpan>) -> Vec<StoredSpan> {
+    spans.iter().map(|(partition, span)| (*partition, span.start, span.end, span.tombstones)).collect()
+}
+
+fn parse_spans(spans: &[StoredSpan]) -> BTreeMap<i32, DeletionSpan> {
+    spans
+        .iter()
+        .map(|&(partition, start, end, tombstones)| (partition, DeletionSpan { start, end, tombstones }))
+        .collect()
 }
 
 /// The fields of an [`Origin`], in their order.
@@ -151,6 +175,9 @@ pub(crate) fn properties(progress: &Progress) -> Properties {
             .map(|(partition, last)| (*partition, last.offset, last.timestamp_ms, last.hash))
             .collect(),
         superseded_records: progress.superseded_records,
+        deletions: store_spans(&progress.recent_deletions.newer),
+        older_deletions: store_spans(&progress.recent_deletions.older),
+        awaited_offsets: progress.recent_deletions.awaited.clone(),
         lacked_offsets: progress.lacked_offsets,
         origins: progress.origins.iter().map(store_origin).collect(),
         first_copy: progress.is_first_copy,
@@ -228,7 +255,7 @@ fn parse(json: &str) -> Option<Progress> {
             record_hash,
         })
         .collect();
-    Some(Progress {
+    let mut progress = Progress {
         term,
         sequence,
         topic_id,
@@ -274,6 +301,11 @@ fn parse(json: &str) -> Option<Progress> {
             .flatten()
             .map(|&(partition, record_ms, deletion_ms)| (partition, RecentTimes { record_ms, deletion_ms }))
             .collect(),
+        recent_deletions: RecentDeletions {
+            newer: parse_spans(&stored.deletions),
+            older: parse_spans(&stored.older_deletions),
+            awaited: stored.awaited_offsets,
+        },
         doubted_ends: stored.doubted_ends.into_iter().collect(),
         runs: stored
             .runs
@@ -287,7 +319,9 @@ fn parse(json: &str) -> Option<Progress> {
             .iter()
             .map(|&(partition, end, replaced_before)| (partition, Unread { end, replaced_before }))
             .collect(),
-    })
+    };
+    progress.add_missing_spans();
+    Some(progress)
 }
 
 #[cfg(test)]
@@ -314,6 +348,12 @@ mod tests {
     }
 
     #[test]
+    fn the_deletions_of_an_earlier_version_may_lie_at_any_offset() {
+        let progress = parse(&STORED.replace('}', r#","partial":true,"recent_ms":[[0,13,13],[1,14,null]]}"#)).unwrap();
+        assert_eq!(store_spans(&progress.recent_deletions.newer), [(0, 0, 4, None)]);
+    }
+
+    #[test]
     fn the_stored_form_stays_and_each_changed_byte_is_refused_or_read_whole() {
         assert_eq!(properties(&parse(STORED).unwrap())[PROPERTY], STORED);
         let newer = STORED.replace(
@@ -324,7 +364,7 @@ mod tests {
         assert!(parse(&newer).unwrap().lacks_recent_times);
         let newest = newer.replace(
             '}',
-            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"reached_key_schemas":[[[1,2],31]],"growth":[1,32],"origins":[["AgICAgICAgICAgICAgICAg","AwMDAwMDAwMDAwMDAwMDAw",[33],[34,35],[4],true]],"lacked_offsets":36,"passed_ends":[0,37],"last_records":[[1,38,39,40]],"superseded_records":41}"#,
+            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"reached_key_schemas":[[[1,2],31]],"growth":[1,32],"origins":[["AgICAgICAgICAgICAgICAg","AwMDAwMDAwMDAwMDAwMDAw",[33],[34,35],[4],true]],"lacked_offsets":36,"passed_ends":[0,37],"last_records":[[1,38,39,40]],"superseded_records":41,"deletions":[[1,42,43,44]],"older_deletions":[[0,0,45,null]],"awaited_offsets":[46,47]}"#,
         );
         assert_eq!(properties(&parse(&newest).unwrap())[PROPERTY], newest);
         assert_eq!(parse(&STORED.replace("\"version\":1", "\"version\":2")), None);

@@ -8,7 +8,9 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::key_schemas::KEY_SCHEMAS_MAX;
-use super::{Cause, LastRecord, Mode, Origin, Phase, Position, Reading, RecentTimes, Runs, Table, Unread};
+use super::{
+    Cause, LastRecord, Mode, Origin, Phase, Position, Reading, RecentDeletions, RecentTimes, Runs, Table, Unread,
+};
 use crate::ids::{LeaderEpoch, Offset, TimestampMs, TopicId};
 use crate::rule::{Rule, upheld};
 
@@ -48,6 +50,8 @@ pub struct Progress {
     pub has_old_rows: Option<bool>,
     /// By partition, while `is_partial`. Without the key scope `topic`, only deletions count.
     pub recent_times: BTreeMap<i32, RecentTimes>,
+    /// While `is_partial`: the offsets of those deletions.
+    pub recent_deletions: RecentDeletions,
     /// A writer of version 0.14 has read recent records, and did not store their times.
     pub lacks_recent_times: bool,
     /// By partition, in an upsert table.

@@ -1,13 +1,13 @@
 //! The new rows whose key a record in another partition may have deleted.
 //!
-//! A new writer knows only the times of the recent deletions, and not their keys. So it reads the records of those times again,
+//! A new writer knows only the times and the offsets of the recent deletions, and not their keys. So it reads those offsets again,
 //! and counts only the rows whose key it meets there. If it cannot, it counts all.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::{KeyStamp, Progress};
-use crate::ids::{Offset, TimestampMs};
+use super::{DeletionSpan, KeyStamp, Progress};
+use crate::ids::TimestampMs;
 
 /// Those of one turn.
 #[derive(Debug, Clone)]
@@ -30,17 +30,38 @@ impl<Key: Ord + Copy> DoubtedRows<Key> {
         }
     }
 
+    /// Forgets the rows of a key that a later record has replaced in all partitions.
+    pub fn forget(&mut self, key: Key) {
+        self.rows.extract_if((key, i32::MIN)..=(key, i32::MAX), |_, _| true).for_each(drop);
+    }
+
     pub fn count(&self) -> usize {
         self.rows.len()
     }
 
-    /// Returns the time from which the records have to be read again, and their partitions. `None` if the logs may lack one of
-    /// them unnoticed: tombstones from before `expired_ms` may be gone.
-    pub fn to_read(&self, progress: &Progress, expired_ms: TimestampMs) -> Option<(TimestampMs, Vec<usize>)> {
-        let since_ms = self.rows.values().map(|(time_ms, _)| *time_ms).min()?;
-        let deleting = progress.recent_times.iter().filter(|(_, times)| times.deletion_ms >= Some(since_ms));
-        (!progress.lacks_recent_times && since_ms > expired_ms.max(0))
-            .then(|| (since_ms, deleting.map(|(partition, _)| *partition as usize).collect()))
+    /// Returns the time of the oldest row, and the partitions with a deletion that may follow a row. `None` if the times of the
+    /// deletions are unknown.
+    pub fn to_read(&self, progress: &Progress, _: TimestampMs) -> Option<(TimestampMs, Vec<usize>)> {
+        let mut oldest = BTreeMap::<i32, TimestampMs>::new();
+        for (&(_, partition), &(time_ms, _)) in &self.rows {
+            oldest.entry(partition).and_modify(|oldest_ms| *oldest_ms = time_ms.min(*oldest_ms)).or_insert(time_ms);
+        }
+        let deleting = progress.recent_times.iter().filter(|(own, times)| {
+            oldest.iter().any(|(partition, time_ms)| partition != *own && times.deletion_ms >= Some(*time_ms))
+        });
+        let since_ms = oldest.values().copied().min().filter(|_| !progress.lacks_recent_times)?;
+        Some((since_ms, deleting.map(|(partition, _)| *partition as usize).collect()))
+    }
+
+    /// Returns the offsets of those deletions, with their partitions. `None` if a log is known to have lost some.
+    pub fn spans(&self, progress: &Progress) -> Option<Vec<(usize, DeletionSpan)>> {
+        let (_, partitions) = self.to_read(progress, 0)?;
+        let of_partition = |index: usize| {
+            let read_end = progress.positions.get(index).map_or(0, |position| position.offset);
+            let spans = progress.recent_deletions.of(index as i32);
+            spans.map(move |span| (span.start >= 0 && span.end <= read_end).then_some((index, span)))
+        };
+        partitions.into_iter().flat_map(of_partition).collect()
     }
 
     /// Takes a record that the table has read before.
@@ -50,15 +71,11 @@ impl<Key: Ord + Copy> DoubtedRows<Key> {
         }
     }
 
-    /// Counts the stale rows. `has_met_all`: [`DoubtedRows::meet`] has got all records of [`DoubtedRows::to_read`].
+    /// Counts the stale rows. `has_met_all`: [`DoubtedRows::meet`] has got the records of all [`DoubtedRows::spans`], and each was
+    /// [intact](DeletionSpan::is_intact).
     pub fn settle(self, progress: &mut Progress, has_met_all: bool) {
         progress.count_undeleted(self.rows.values().filter(|(_, is_met)| *is_met || !has_met_all).count() as u64);
     }
-}
-
-/// Returns whether a log that starts at `start` has all records of a time. `first` is the first of them that it has, or negative.
-pub fn has_all_since(start: Offset, first: Offset) -> bool {
-    first > start || (start == 0 && first == 0)
 }
 
 #[cfg(test)]
@@ -79,8 +96,7 @@ mod tests {
         for (key, time_ms) in [('a', 10), ('b', 20), ('c', 30), ('d', 60)] {
             doubted.note(key, at(0, time_ms), &progress);
         }
-        assert_eq!(doubted.to_read(&progress, 9), Some((10, alloc::vec![1])));
-        assert_eq!(doubted.to_read(&progress, 10), None);
+        assert_eq!(doubted.to_read(&progress, 0), Some((10, alloc::vec![1])));
         for (key, stamp) in [('a', at(1, 50)), ('b', at(1, 15)), ('c', at(0, 40))] {
             doubted.meet(key, stamp);
         }
@@ -92,8 +108,19 @@ mod tests {
     }
 
     #[test]
-    fn a_log_may_lack_the_records_before_its_first_one() {
-        let found = [(0, 0), (3, 4), (3, 3), (0, -1)].map(|(start, first)| has_all_since(start, first));
-        assert_eq!(found, [true, true, false, false]);
+    fn only_the_deletions_of_other_partitions_are_read_and_a_truncation_loses_them() {
+        let mut progress = Progress { positions: alloc::vec![Position::first(9, 0); 2], ..Progress::default() };
+        for partition in 0..2 {
+            progress.note_recent(at(partition, 50), true);
+            progress.recent_deletions.pass(partition, 7, true, true);
+        }
+        let mut doubted = DoubtedRows::default();
+        doubted.note('a', at(0, 10), &progress);
+        let span = DeletionSpan { start: 7, end: 8, tombstones: Some(1) };
+        assert_eq!(doubted.spans(&progress), Some(alloc::vec![(1, span)]));
+        progress.positions[1].offset = 7;
+        assert_eq!(doubted.spans(&progress), None);
+        doubted.forget('a');
+        assert_eq!(doubted.count(), 0);
     }
 }

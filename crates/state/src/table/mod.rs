@@ -12,6 +12,7 @@
 //! `losses` finds the places at which a log may lack records, and `inherited` keeps the files of a clone's original.
 //! `key_schemas` stops a table whose keys change their bytes. `restored` and `origins` move a table to a restored topic.
 //! `recopy` lets the table of a mirror wait for the records that its link copies again.
+//! `doubted_rows` finds the new rows whose key one of the `recent_deletions` has deleted.
 
 mod commit;
 mod configs;
@@ -29,6 +30,7 @@ mod placeholders;
 mod position;
 mod reason;
 mod rebuild;
+mod recent_deletions;
 mod recopy;
 mod record;
 mod restored;
@@ -44,7 +46,7 @@ pub use configs::{
 };
 pub(crate) use configs::{LEVEL_12_CONFIGS, check_table_configs};
 pub use deletes::{DeadRows, are_keys_current, remaining_deletes, take_merged_deletes};
-pub use doubted_rows::{DoubtedRows, has_all_since};
+pub use doubted_rows::DoubtedRows;
 pub(crate) use flaws::OUTSIDE_URL;
 pub use flaws::{Flaws, OpenFlaws};
 pub(crate) use heartbeat::CLONE_HAS_RUN;
@@ -59,6 +61,7 @@ pub use placeholders::{Borrowed, Doubt, Unread};
 pub use position::{Gap, Position, Reading};
 pub use reason::{Accepted, Cause, Kind, Reason};
 pub use rebuild::{Probation, is_written_since};
+pub use recent_deletions::{DeletionSpan, RecentDeletions, SpanRecords};
 pub use recopy::{LastRecord, PartedLog, Recopy};
 pub(crate) use record::UNCHECKED;
 pub use record::{Command, Head, Phase, Report, Table, TableRecord, Tables, Totals};

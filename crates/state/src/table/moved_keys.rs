@@ -7,7 +7,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::{KeyScope, Position, Progress, TableSettings};
+use super::{KeyScope, Position, Progress, RecentDeletions, TableSettings};
 use crate::ids::{Offset, TimestampMs, TopicId};
 use crate::metadata::Image;
 use crate::rule::{Rule, upheld};
@@ -198,7 +198,10 @@ impl Progress {
         self.is_partial = !written.is_some_and(|written| have_reached(&self.positions, written));
         if !self.is_partial {
             (self.recent_times, self.lacks_recent_times) = (BTreeMap::new(), false);
+            self.recent_deletions = RecentDeletions::default();
             self.reached_key_schemas.clear();
+        } else if let Some(written) = written {
+            self.forget_deletions(written);
         }
         self.forget_replaced();
     }
