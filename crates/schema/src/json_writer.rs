@@ -9,12 +9,16 @@ use crate::json::{separate, write_display, write_float, write_key, write_string}
 use crate::limits::PART_BYTES_MAX;
 use crate::visitor::{Container, Scalar, Visitor};
 
+/// Takes a Protobuf message or enum, a number in it, and the name of that; `None` for an undeclared field.
+pub(crate) type NumberSink<'a> = &'a mut dyn FnMut(&str, i64, Option<&str>);
+
 pub(crate) struct JsonWriter<'a> {
     pub(crate) out: &'a mut String,
     /// The member for undeclared fields. Without it they are left out.
     pub(crate) undeclared_key: Option<&'static str>,
     /// The JSON lacks a part of the record.
     pub(crate) is_lossy: bool,
+    pub(crate) numbers: Option<NumberSink<'a>>,
     start: usize,
     bytes_max: usize,
     /// Otherwise U+FFFD replaces the bytes of a string that are not UTF-8.
@@ -23,7 +27,15 @@ pub(crate) struct JsonWriter<'a> {
 
 impl<'a> JsonWriter<'a> {
     pub(crate) fn new(out: &'a mut String, bytes_max: usize) -> Self {
-        Self { start: out.len(), out, undeclared_key: None, is_lossy: false, bytes_max, refuses_invalid_text: false }
+        Self {
+            start: out.len(),
+            out,
+            undeclared_key: None,
+            is_lossy: false,
+            numbers: None,
+            bytes_max,
+            refuses_invalid_text: false,
+        }
     }
 
     /// Writes a part of a record for another visitor, which could not tell a replaced string from a true one.
@@ -82,6 +94,18 @@ impl Visitor for JsonWriter<'_> {
             self.write(Scalar::Bytes(bytes));
         } else {
             self.is_lossy = true;
+        }
+    }
+
+    fn undeclared_number(&mut self, (): (), message: &str, number: u64) {
+        if let Some(take) = &mut self.numbers {
+            take(message, number as i64, None);
+        }
+    }
+
+    fn named_number(&mut self, (): (), owner: &str, number: i64, name: &str) {
+        if let Some(take) = &mut self.numbers {
+            take(owner, number, Some(name));
         }
     }
 

@@ -56,8 +56,12 @@ pub trait Visitor {
     /// Reports the name of such a property of a JSON object.
     fn undeclared_name(&mut self, _place: Self::Place, _name: &str) {}
 
-    /// Reports the number of such a field of a Protobuf message, once for each value.
+    /// Reports the number of such a field of a Protobuf message, once for each value, also within a [`Scalar::Json`].
     fn undeclared_number(&mut self, _place: Self::Place, _message: &str, _number: u64) {}
+
+    /// Reports the name that a Protobuf message or enum, the `owner`, has for a number: that of a field at the place of its
+    /// struct, and that of an enum value, which is empty if it has none. Within a [`Scalar::Json`], the place is that of the JSON.
+    fn named_number(&mut self, _place: Self::Place, _owner: &str, _number: i64, _name: &str) {}
 
     /// Reports that a value lacks a part of its encoding: digits of a JSON number, undeclared fields outside of a struct, or
     /// that a Protobuf field is set to null.

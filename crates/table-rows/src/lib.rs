@@ -8,7 +8,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `error`, `limits`, `record`, `span`
+//! - `error`, `limits`, `numbers`, `record`, `span`
 //! - `checksum`, `layout`, `mapping`
 //! - `chunk`, `identity`, `paths`, `step`
 //! - `inherited`
@@ -36,6 +36,7 @@ mod layout;
 mod limits;
 mod mapping;
 mod merge;
+mod numbers;
 mod paths;
 mod placeholder;
 mod plans;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::MappingError;
 use crate::limits::DEPTH_MAX;
+use crate::numbers::{Numbers, number_hash};
 use crate::span::Span;
 
 /// The table property that holds [`Mapping::property`].
@@ -76,6 +77,8 @@ pub struct Mapping {
     pub(crate) inherited_splits: BTreeSet<u32>,
     /// The paths of the properties that a row has only in `_raw`, although they have or have had a column.
     pub(crate) raw_paths: BTreeSet<u32>,
+    /// The Protobuf numbers within the values of columns.
+    pub(crate) numbers: Numbers,
 }
 
 /// By field ID. A column that another program has added has no origin, and gets nulls.
@@ -165,18 +168,12 @@ struct Property<T> {
     inherited_splits: BTreeSet<u32>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     raw_paths: BTreeSet<u32>,
+    #[serde(default, skip_serializing_if = "Numbers::is_empty")]
+    numbers: Numbers,
 }
 
 pub(crate) fn name_hash(name: &str) -> u32 {
     crc32fast::hash(name.as_bytes())
-}
-
-/// Stands in the place of a [`name_hash`] for a Protobuf field that the schema of its record lacks.
-pub(crate) fn number_hash(message: &str, number: u64) -> u32 {
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(message.as_bytes());
-    hasher.update(&number.to_be_bytes());
-    hasher.finalize()
 }
 
 impl Origin {
@@ -247,6 +244,7 @@ impl Default for Mapping {
             inherited_typed: BTreeSet::new(),
             inherited_splits: BTreeSet::new(),
             raw_paths: BTreeSet::new(),
+            numbers: Numbers::default(),
         }
     }
 }
@@ -286,6 +284,7 @@ impl Mapping {
             inherited_typed: stored.inherited_typed,
             inherited_splits: stored.inherited_splits,
             raw_paths: stored.raw_paths,
+            numbers: stored.numbers,
         })
     }
 
@@ -345,9 +344,12 @@ impl Mapping {
     }
 
     /// Counts the columns whose field may have further values in another, as after a change of its type, or in `_raw`.
+    /// Each second name of a Protobuf number within a column counts too.
     pub fn split_columns(&self) -> usize {
         let others = self.origins.values().filter_map(|origin| origin.split_from);
-        others.filter(|id| *id == RAW_FIELD_ID || self.origins.contains_key(id)).count() + self.raw_paths.len()
+        others.filter(|id| *id == RAW_FIELD_ID || self.origins.contains_key(id)).count()
+            + self.raw_paths.len()
+            + self.numbers.splits(self.origins.values().flat_map(|origin| &origin.numbers))
     }
 
     pub(crate) fn note_undeclared(&mut self, names: &Undeclared) {
@@ -423,6 +425,7 @@ impl Mapping {
             inherited_typed: self.inherited_typed.clone(),
             inherited_splits: self.inherited_splits.clone(),
             raw_paths: self.raw_paths.clone(),
+            numbers: self.numbers.clone(),
         })
         .expect("the keys are numbers and strings")
     }

@@ -7,7 +7,8 @@ use chronik_iceberg::{Field as Column, Type};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::layout::ROOT_ID;
-use crate::mapping::{Mapping, Origin, VALUE_COLUMN, name_hash, number_hash};
+use crate::mapping::{Mapping, Origin, VALUE_COLUMN, name_hash};
+use crate::numbers::number_hash;
 
 /// Stands for each property of an object that a map or JSON text has held whole.
 const ANY_NAME: u32 = u32::MAX;

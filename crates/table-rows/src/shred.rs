@@ -6,7 +6,8 @@ use crate::chunk::Cell;
 use crate::convert::{self, Conversion, Parts, out_of_range};
 use crate::layout::{ROOT, ROOT_ID};
 use crate::limits::ROW_BYTES_MAX;
-use crate::mapping::{ROW_UNDECLARED_MAX, Undeclared, name_hash, number_hash};
+use crate::mapping::{ROW_UNDECLARED_MAX, Undeclared, name_hash};
+use crate::numbers::{Numbers, number_hash};
 use crate::placeholder::{DELETED, PLACEHOLDER, Placeholders, Unchanged, encodes_placeholder};
 use crate::row_group::RowGroup;
 use crate::step::{Action, Step};
@@ -33,6 +34,7 @@ pub(crate) struct Shredder<'a> {
     /// That field is true.
     marks_deletion: bool,
     pub(crate) undeclared: Undeclared,
+    pub(crate) numbers: Numbers,
 }
 
 #[derive(Clone, Copy)]
@@ -68,6 +70,7 @@ impl<'a> Shredder<'a> {
             deleted_column: None,
             marks_deletion: false,
             undeclared: Undeclared::new(),
+            numbers: Numbers::default(),
         }
     }
 
@@ -211,7 +214,17 @@ impl<'a> Visitor for Shredder<'a> {
     }
 
     fn undeclared_number(&mut self, place: Place<'a>, message: &str, number: u64) {
-        self.note_undeclared(place, number_hash(message, number));
+        match place.step.action {
+            Action::Json => self.numbers.note_undeclared(number_hash(message, number)),
+            _ => self.note_undeclared(place, number_hash(message, number)),
+        }
+    }
+
+    #[inline]
+    fn named_number(&mut self, place: Place<'a>, owner: &str, number: i64, name: &str) {
+        if matches!(place.step.action, Action::Json | Action::Primitive(_)) {
+            self.numbers.note_name(place.step.id, owner, number, name);
+        }
     }
 
     fn lacks_part(&mut self, place: Place<'a>) {

@@ -180,6 +180,7 @@ impl RowWriter {
         let keeps_raw = shredder.is_lossy() || plan.needs_raw(value, text);
         self.flaw = shredder.flaw(text.starts_with(b"{") && text.ends_with(b"}"));
         self.plans.note_undeclared(&plan, &shredder.undeclared);
+        self.plans.mapping.numbers.add(&shredder.numbers, lookup.schema_id.unwrap_or(0));
         self.is_creation = shredder.is_creation();
         self.marks_deletion = shredder.marks_deletion();
         self.unchanged = shredder.into_unchanged()?;

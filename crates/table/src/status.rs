@@ -208,7 +208,8 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
                  in `price_double` beside `price`, or another name that the table cannot follow, or two types of event \
                  give one name different types. Read both with `coalesce`. Or some \
                  rows had no schema with the field, and have it in `_raw` or `_text`, also after a rebuild without the version that had it: \
-                 register a JSON Schema with the field for those without a schema ID, and run `table rebuild`";
+                 register a JSON Schema with the field for those without a schema ID, and run `table rebuild`. Or one column has \
+                 a Protobuf number under two names, as after the rename of an enum value, or of a field within JSON text: query both names";
     let stale = format!(
         "keys are in several partitions, or the writer has restarted before it had caught up, so rows may be doubled or stale ({stale_rows}). {fix}"
     );

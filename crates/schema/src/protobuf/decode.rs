@@ -16,7 +16,7 @@ use crate::binary::{Input, decoded_length_max, from_zigzag};
 use crate::calendar::{NANOS_PER_SECOND, Notation, write_fraction};
 use crate::error::RecordError;
 use crate::json::write_display;
-use crate::json_writer::JsonWriter;
+use crate::json_writer::{JsonWriter, NumberSink};
 use crate::limits::{DECODED_FIELDS_BYTES_MAX, RECURSION_MAX, VISITED_FIELDS_BYTES_MAX};
 use crate::visitor::{Container, Scalar, Visitor};
 
@@ -100,7 +100,11 @@ impl<V: Visitor> Decoder<'_, V> {
             return Err(RecordError::too_deep());
         }
         if self.visitor.wants_json(place) {
-            let (json, is_lossy) = json_of(self.layout, id, bytes, room)?;
+            let mut pass_on = |owner: &str, number: i64, name: Option<&str>| match name {
+                Some(name) => self.visitor.named_number(place, owner, number, name),
+                None => self.visitor.undeclared_number(place, owner, number as u64),
+            };
+            let (json, is_lossy) = json_of(self.layout, id, bytes, room, &mut pass_on)?;
             // A `Value` that is set to null looks like one that is not set.
             if is_lossy || json == "null" {
                 self.visitor.lacks_part(place);
@@ -141,7 +145,7 @@ impl<V: Visitor> Decoder<'_, V> {
         room: Room,
     ) -> Result<(), RecordError> {
         self.visitor.begin(place, Container::Struct);
-        let mut shown = message.always_shown.iter().copied().peekable();
+        let (owner, mut shown) = (message.descriptor.full_name(), message.always_shown.iter().copied().peekable());
         while let Some(position) =
             entries.first().map(|entry| entry.position).into_iter().chain(shown.peek().copied()).min()
         {
@@ -152,6 +156,7 @@ impl<V: Visitor> Decoder<'_, V> {
             if field.shape == Shape::Optional && field.kind.as_enum().is_some_and(is_null_value) {
                 self.visitor.lacks_part(place);
             }
+            self.visitor.named_number(place, owner, field.number as i64, &field.name);
             let inner = self.visitor.field(place, position, &field.name).map_err(|error| error.within(&field.name))?;
             self.field(field, own, inner, room).map_err(|error| error.within(&field.name))?;
         }
@@ -160,7 +165,7 @@ impl<V: Visitor> Decoder<'_, V> {
         }
         let mut rest = Input(unknown);
         while !rest.0.is_empty() {
-            self.visitor.undeclared_number(place, message.descriptor.full_name(), read_field(&mut rest)?.0 >> 3);
+            self.visitor.undeclared_number(place, owner, read_field(&mut rest)?.0 >> 3);
         }
         self.visitor.end(place, Container::Struct, 0)
     }
@@ -220,15 +225,28 @@ impl<V: Visitor> Decoder<'_, V> {
     fn value(&mut self, field: &Field, entry: Entry, place: V::Place, room: Room) -> Result<(), RecordError> {
         match field.message {
             Some(message) => self.message(message, entry.bytes, place, room.deeper()),
-            None => with_scalar(&field.kind, entry, |value| self.visitor.scalar(place, value)),
+            None => with_scalar(&field.kind, entry, |value| {
+                if let Kind::Enum(enumeration) = &field.kind {
+                    let name = if let Scalar::Text(name) = value { name } else { "" };
+                    self.visitor.named_number(place, enumeration.full_name(), (entry.number as i32).into(), name);
+                }
+                self.visitor.scalar(place, value)
+            }),
         }
     }
 }
 
 /// Also returns whether the JSON leaves out unknown fields.
-fn json_of(layout: &Layout, id: MessageId, bytes: &[u8], room: Room) -> Result<(String, bool), RecordError> {
+fn json_of(
+    layout: &Layout,
+    id: MessageId,
+    bytes: &[u8],
+    room: Room,
+    numbers: NumberSink<'_>,
+) -> Result<(String, bool), RecordError> {
     let mut text = String::new();
     let mut json = JsonWriter::for_part(&mut text, decoded_length_max(bytes));
+    json.numbers = Some(numbers);
     Decoder { layout, visitor: &mut json, time_text: Some(String::new()) }.message(id, bytes, (), room)?;
     let is_lossy = json.is_lossy;
     Ok((text, is_lossy))
