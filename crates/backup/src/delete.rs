@@ -47,7 +47,7 @@ impl Choice {
             check_base(repository).await?;
             let chunks = repository.delete(&self.ids).await?;
             for pin in pins.of(&self.ids) {
-                pin.remove(&repository.store).await;
+                _ = pin.remove(&repository.store).await;
             }
             Ok(chunks)
         };
@@ -141,7 +141,7 @@ pub async fn expired(
         // Only now, because a pin ends, and the backup that proves a loss has to outlast it.
         let pins = Pins::load(repository).await?;
         expired.retain(|index| !pins.spares(&summaries[*index].id, observer));
-        Box::pin(histories.warn_of_last_backups(&expired)).await?;
+        Box::pin(histories.check_last_backups(&mut expired)).await?;
     }
     let ids = |is_expired| {
         let chosen = (0..summaries.len()).filter(|index| expired.contains(index) == is_expired);
@@ -156,7 +156,9 @@ fn spare_sources(summaries: &[Summary], expired: &mut BTreeSet<usize>, observer:
         BTreeMap::from_iter(summaries.iter().map(|summary| ((&summary.cluster_id, &summary.selection), summary)));
     expired.retain(|index| {
         let Summary { id, cluster_id, selection, lacks, .. } = &summaries[*index];
-        let further = newest[&(cluster_id, selection)].lacks.iter().filter(|line| !lacks.contains(line));
+        // The job of a lost cluster makes no backup that could end this.
+        let last = Some(newest[&(cluster_id, selection)]).filter(|last| now_ms() < pins::end_ms(last.point_ms));
+        let further = last.iter().flat_map(|last| &last.lacks).filter(|line| !lacks.contains(line));
         let Some(topic) = further.map(String::as_str).find_map(unfinished_topic) else { return true };
         observer
             .remark(&harmless(&format!("note: backup {id} stays, because the restore of topic `{topic}` may need it")));

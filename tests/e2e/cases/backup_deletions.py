@@ -8,18 +8,21 @@ import subprocess
 import time
 
 from harness import commands
-from harness.backups import UNFINISHED, Backups, fill, records
+from harness.backups import UNFINISHED, Backups, commit, committed, fill, records
 from harness.commands import INCOMPLETE, REFUSED
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines
 from harness.records import produce_all
 from harness.registry import Skipped, breadth, case
 from harness.store import S3, Directory, Proxy
+from harness.topics import delete_before
 
 OWN = {"fresh": True, "only_chronik": True}
 MANIFESTS = "backups/manifests/"
 LEASES = "backups/leases/"
+AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 NOBODY = 65534
+NOT_FOUND = 6
 USAGE = 2
 
 
@@ -251,3 +254,81 @@ def a_restore_writes_into_no_directory_of_another_user(cx):
     backups("create")
     os.chown(store.path / "backups", NOBODY, NOBODY)
     assert "belongs to another user" in " ".join(backups.run("restore", "--prefix", "old.").error.split())
+
+
+@case(**OWN)
+def a_restore_to_a_time_keeps_the_backup_before_it(cx):
+    backups = Backups(cx, S3(cx))
+    produce_lines(cx, topic := cx.topic(), "first", "second")
+    commit(cx, "billing", topic, 1)
+    backups("create", topic)
+    fill(cx, topic, 9)
+    until_ms = int(time.time() * 1000) + 1
+    time.sleep(0.01)
+    produce_lines(cx, topic, "later")
+    commit(cx, "billing", topic, 39)
+    backups("create", topic)
+    restore = ("restore", "--until", until_ms, "--prefix", "old.")
+    fault = backups.store.fail("forbidden", methods=("DELETE", "POST"))
+    assert "stays pinned" in " ".join(backups.run(*restore).error.split()) and fault.hits
+    backups.store.heal()
+    equal(committed(cx, "old.billing", f"old.{topic}")[0], 1)
+    backups("create", topic)
+    equal(backups("delete", "--keep", 1, "--yes")["backups"], [])
+
+
+@breadth
+@case(**OWN)
+def a_restore_creates_nothing_from_a_backup_that_is_being_deleted(cx):
+    backups = with_records(cx, store := S3(cx))
+    old, _ = (backups("create")["backup"] for _ in range(2))
+    fault = store.fail("slow", methods=("DELETE", "POST"), delay_s=100, times=1)
+    deletion = backups.start("delete", "--keep", "1", "--yes")
+    eventually(lambda: fault.hits, "the deletion is on its way", 60)
+    restore = backups.start("restore", "--backup", old, "--prefix", "old.")
+    eventually(lambda: store.keys(f"{LEASES}restore."), "the restore has written its pin", 60)
+    store.heal()
+    equal((deletion.wait(60), restore.wait(60), store.keys(LEASES)), (0, NOT_FOUND, []))
+    assert "old.orders" not in commands.run(cx, "topic", "list").out
+
+
+@case(**OWN)
+def an_older_backup_does_not_stand_for_the_last_one_of_a_topic(cx):
+    backups = with_records(cx, Directory(cx))
+    backups("create")
+    cx.topic(configs={UNFINISHED: "of a restore"})
+    produce_lines(cx, "orders", "later")
+    backups("create", code=INCOMPLETE)
+    commands.run(cx, "topic", "delete", "orders", "--yes")
+    backups("create", code=INCOMPLETE)
+    assert "last backups of topic `orders`" in backups.run("delete", "--keep", 1, "--dry-run").error
+
+
+@case(**OWN)
+def an_incomplete_backup_proves_a_loss(cx):
+    backups, node = with_records(cx, Directory(cx)), cx.broker
+    node.stop()
+    shutil.copytree(node.data_dir, (copy := cx.new_broker("copy")).data_dir)
+    node.start()
+    produce_lines(cx, "orders", "lost")
+    original = backups("create")["backup"]
+    node.stop()
+    cx.use(copy).start()
+    vars(cx).pop("_admin")
+    closed = cx.topic(configs={UNFINISHED: "of a restore"})
+    backups("create", code=INCOMPLETE)
+    commands.run(cx, "topic", "delete", closed, "--yes")
+    produce_lines(cx, "orders", *"abcd")
+    delete_before(cx, "orders", 4)
+    backups("create")
+    for _ in range(2):
+        assert f"backup {original} stays" in backups.run("delete", "--keep", 1, "--yes").error
+
+
+@case({"authorizer.class.name": AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}, **OWN)
+def the_last_backup_of_a_hidden_topic_stays(cx):
+    backups, made = with_records(cx, Directory(cx)), []
+    for hidden in cx.topic(), "orders":
+        commands.run(cx, "acl", "add", "--user", "ann", "--operation", "read", "--topic", hidden)
+        made.append(backups("create", code=INCOMPLETE)["backup"])
+    assert f"backup {made[0]} stays" in backups.run("delete", "--keep", 1, "--yes").error

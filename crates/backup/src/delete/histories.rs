@@ -3,9 +3,11 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use chronik_operations::patterns::Patterns;
 use chronik_tier::backup::{Manifest, Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
 
+use crate::catalogue::hidden_topics;
 use crate::chain::is_damage;
 use crate::divergence::{Ends, diverged, ends_of, remove_logs};
 use crate::error::Error;
@@ -14,13 +16,13 @@ use crate::progress::Observer;
 /// By the ID of a topic, its name and the index of its newest old backup.
 type LastBackups = BTreeMap<String, (String, usize)>;
 
-/// The backups of one series and those that replace them, by their indexes in `summaries`.
+/// The backups of the job of one series, by their indexes in `summaries`.
 struct Series<'a> {
     repository: &'a Repository,
     summaries: &'a [Summary],
     /// Oldest first.
     members: Vec<usize>,
-    /// Of the series itself. The complete backups among the members of an incomplete one expire in their own series.
+    /// Of the series itself. The other members expire in their own series, and can prove a loss in this one.
     is_complete: bool,
     observer: &'a dyn Observer,
 }
@@ -37,7 +39,7 @@ pub(super) async fn spare_diverged<'a>(
 ) -> Result<Histories<'a>, Error> {
     let mut compared = Vec::new();
     for series in BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series())) {
-        let members = (0..summaries.len()).filter(|index| summaries[*index].series().replaces(&series)).collect();
+        let members = (0..summaries.len()).filter(|index| summaries[*index].series().job == series.job).collect();
         let series = Series { repository, summaries, members, is_complete: series.is_complete, observer };
         compared.push((series.spare(expired).await?, series));
     }
@@ -46,10 +48,10 @@ pub(super) async fn spare_diverged<'a>(
 }
 
 impl Histories<'_> {
-    /// Names the topics whose last backups are among those that are still `expired`.
-    pub(super) async fn warn_of_last_backups(self, expired: &BTreeSet<usize>) -> Result<(), Error> {
+    /// Names the topics whose last backups are among those that are still `expired`, or spares those backups.
+    pub(super) async fn check_last_backups(self, expired: &mut BTreeSet<usize>) -> Result<(), Error> {
         for (last_backups, series) in self.0 {
-            series.warn_of_last_backups(last_backups, expired).await?;
+            series.check_last_backups(last_backups, expired).await?;
         }
         Ok(())
     }
@@ -79,7 +81,8 @@ fn warn_of_spared(spared: &Summary, later: &Summary, observer: &dyn Observer) {
 impl Series<'_> {
     async fn spare(&self, expired: &mut BTreeSet<usize>) -> Result<LastBackups, Error> {
         let (mut old, mut last_backups) = (Vec::new(), LastBackups::new());
-        let Some(&newest) = self.members.iter().rfind(|index| !expired.contains(index)) else {
+        let replaces = |index: usize| self.summaries[index].series().is_complete || !self.is_complete;
+        let Some(&newest) = self.members.iter().rfind(|index| !expired.contains(index) && replaces(**index)) else {
             return Ok(last_backups);
         };
         let is_own = |index: usize| self.summaries[index].series().is_complete == self.is_complete;
@@ -93,24 +96,33 @@ impl Series<'_> {
         self.spare_against((newest, &topics), &old, expired).await?;
         // The newest backup proves nothing about compacted or deleted records, so the next one stays as the proof.
         for (index, mut ends) in old {
-            let next = self.members.iter().copied().find(|next| *next > index).filter(|next| *next != newest);
             remove_logs(&mut ends, &topics, |topic, log, end_offset| {
                 !topic.is_compacted() && log.start_offset < end_offset
             });
-            let Some(next) = next.filter(|_| !ends.is_empty() && expired.contains(&index)) else { continue };
-            let of_next = self.manifest(next).await?.contents.topics;
-            // Two runs can overlap, and read compacted topics to their present ends.
-            if self.summaries[next].point_ms <= self.repository.completed_by_ms(&self.summaries[index].id).await? {
-                remove_logs(&mut ends, &of_next, |topic, log, end_offset| {
-                    topic.is_compacted() && log.end_offset < end_offset
-                });
-            }
-            if !diverged(&of_next, &[&ends], self.repository).await?.is_empty() {
-                expired.retain(|other| ![index, next].contains(other));
-                warn_of_spared(&self.summaries[index], &self.summaries[next], self.observer);
+            // An incomplete one may lack the topic, so the next one that replaces it is compared too.
+            let later = || self.members.iter().copied().filter(|next| *next > index);
+            let mut next = Vec::from_iter(later().next().into_iter().chain(later().find(|next| replaces(*next))));
+            next.dedup();
+            for next in next.into_iter().filter(|next| *next != newest && !ends.is_empty()) {
+                if expired.contains(&index) && self.shows_loss(next, index, ends.clone()).await? {
+                    expired.retain(|other| ![index, next].contains(other));
+                    warn_of_spared(&self.summaries[index], &self.summaries[next], self.observer);
+                }
             }
         }
         Ok(last_backups)
+    }
+
+    /// Returns whether the backup `next` lacks or has replaced records of an `earlier` one with these `ends`.
+    async fn shows_loss(&self, next: usize, earlier: usize, mut ends: Ends) -> Result<bool, Error> {
+        let topics = self.manifest(next).await?.contents.topics;
+        // Two runs can overlap, and read compacted topics to their present ends.
+        if self.summaries[next].point_ms <= self.repository.completed_by_ms(&self.summaries[earlier].id).await? {
+            remove_logs(&mut ends, &topics, |topic, log, end_offset| {
+                topic.is_compacted() && log.end_offset < end_offset
+            });
+        }
+        Ok(!diverged(&topics, &[&ends], self.repository).await?.is_empty())
     }
 
     /// Spares the newest of the `old` backups that the `later` one with its `topics` does not continue, and goes on with that.
@@ -132,22 +144,36 @@ impl Series<'_> {
         }
     }
 
-    /// No backup tells the deletion of a topic from its loss, so its backups expire.
-    async fn warn_of_last_backups(
+    /// No backup tells the deletion of a topic from its loss, so its backups expire. The last one of a hidden topic stays.
+    async fn check_last_backups(
         &self,
         mut last_backups: LastBackups,
-        expired: &BTreeSet<usize>,
+        expired: &mut BTreeSet<usize>,
     ) -> Result<(), Error> {
-        last_backups.retain(|_, (_, index)| expired.contains(index));
         for &kept in self.members.iter().rev().filter(|index| !expired.contains(index)) {
-            if !last_backups.is_empty() {
-                self.manifest(kept).await?.contents.topics.iter().for_each(|topic| _ = last_backups.remove(&topic.id));
+            // An earlier backup lacks the later records.
+            if last_backups.values().any(|(_, index)| *index < kept && expired.contains(index)) {
+                let topics =
+                    BTreeSet::from_iter(self.manifest(kept).await?.contents.topics.into_iter().map(|it| it.id));
+                last_backups.retain(|id, (_, index)| *index > kept || !topics.contains(id));
             }
         }
+        let lacks = self.members.last().into_iter().flat_map(|newest| &self.summaries[*newest].lacks);
+        let hidden = Vec::from_iter(lacks.filter_map(|line| hidden_topics(line)).map(str::to_owned));
+        for (name, index) in last_backups.values().filter(|_| !hidden.is_empty()) {
+            if Patterns::new(&hidden).covers(name) && expired.remove(index) {
+                self.observer.remark(&harmless(&format!(
+                    "warning: backup {0} stays, because it is the last with topic `{name}`, which ACLs now hide from the job. To give it \
+                     up, run `backup delete {0}`",
+                    self.summaries[*index].id
+                )));
+            }
+        }
+        last_backups.retain(|_, (_, index)| expired.contains(index));
         if !last_backups.is_empty() {
             self.observer.remark(&harmless(&format!(
-                "warning: the job's last backups of {} are among the deleted ones. The cluster has deleted such a topic, or has lost \
-                 it with an older disk",
+                "warning: the job's last backups of {} are among the deleted ones. The cluster has deleted such a topic, has lost \
+                 it with an older disk, or hides it from the job's user",
                 listed("topic", &Vec::from_iter(last_backups.values().map(|(name, _)| name.as_str())))
             )));
         }

@@ -43,6 +43,8 @@ pub(super) struct Earlier {
     uncompacted: BTreeMap<Place, (Partition, bool)>,
     pub(super) deleted_topics: DeletedTopics,
     pub(super) changes: Changes,
+    /// The IDs of the backups that these facts come from.
+    pub(super) consulted: Vec<String>,
 }
 
 /// Returns the partitions of these topics.
@@ -86,6 +88,7 @@ impl Earlier {
                     continue;
                 }
             };
+            earlier.consulted.push(summary.id.clone());
             earlier.deleted_topics.add(&manifest, (later, &contents.topics), options);
             if summary.point_ms > until_ms {
                 continue;

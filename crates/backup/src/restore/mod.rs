@@ -26,7 +26,7 @@ mod moved;
 mod newer;
 mod omitted;
 mod others;
-mod pin;
+mod pins;
 mod plan;
 mod reach;
 mod readers;
@@ -75,11 +75,11 @@ pub struct Restored {
     pub manifest: Manifest,
     /// The sizes of the journal's parts that follow its chunks.
     pub part_bytes: Vec<u64>,
-    /// The restore pins its backup in the store.
-    pub pins: bool,
+    /// The number of backups that the restore pins in the store.
+    pub pin_count: usize,
 }
 
-/// Restores a backup or a point of the journal. It writes only a pin to the store, and a dry run writes nothing at all.
+/// Restores a backup or a point of the journal. It writes only pins to the store, and a dry run writes nothing at all.
 pub async fn run(
     options: &RestoreOptions,
     cluster: &Cluster,
@@ -93,6 +93,7 @@ pub async fn run(
         saved_acls: mut saved,
         foreign_ids,
         maker,
+        consulted,
     } = Box::pin(plan::make(options, cluster, live.checks_acls(), repository, observer)).await?;
     // The own cluster knows better than its backups, and `exposure` compares with it.
     let mut access = last_state::parts(options, &summary, &contents);
@@ -193,10 +194,11 @@ pub async fn run(
     let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
     foreign_ids.announce(observer);
     // A journal expires its points itself, and the restore at the start of a node promises to write nothing to the store.
-    let pins = tail.adoption_number.is_none() && options.automatic_number.is_none();
+    let is_pinned = tail.adoption_number.is_none() && options.automatic_number.is_none();
+    let pinned = Vec::from_iter([summary.id.clone()].into_iter().chain(consulted).filter(|_| is_pinned));
     if options.transfer.dry_run {
         summary.lacks.extend(busy_groups);
-        return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes, pins });
+        return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes, pin_count: pinned.len() });
     }
     let journal = tail
         .adoption_number
@@ -204,8 +206,7 @@ pub async fn run(
         .unwrap_or_default();
     observer.remark(&harmless(&format!("restoring backup {} of cluster {}{journal}", summary.id, summary.cluster_id)));
     let work = async {
-        let saved = (&summary, contents.topics.as_slice());
-        let pin = if pins { Some(Box::pin(pin::write(saved, cluster, repository, observer)).await?) } else { None };
+        let pins = Box::pin(pins::Pins::write((&pinned, &contents.topics), cluster, repository, observer)).await?;
         restore_parts(cluster, &contents, &[Part::Settings, Part::Acls, Part::Users], observer).await?;
         topics::create(cluster, &missing).await?;
         let created = topics::prepare(cluster, &contents.topics).await?;
@@ -253,9 +254,9 @@ pub async fn run(
         observer.before_opening(&summary.lacks).await;
         // Denials come last, because they may apply to the user of the restore.
         lacks.extend(Box::pin(readers::deny_and_open(cluster, &copies, &contents.topics, observer)).await?);
-        Ok((lacks, pin))
+        Ok((lacks, pins))
     };
-    let (lacks, pin) = until_interrupted(Box::pin(work), observer).await.inspect_err(|error| {
+    let (lacks, pins) = until_interrupted(Box::pin(work), observer).await.inspect_err(|error| {
         if matches!(error, Error::OpenedMeanwhile(_)) {
             return readers::warn_of_missing(&copies, observer);
         }
@@ -267,11 +268,9 @@ pub async fn run(
         ));
         readers::warn_of_missing(&copies, observer);
     })?;
-    if let Some(pin) = pin {
-        Box::pin(pin.remove(&repository.store)).await;
-    }
+    Box::pin(pins.remove(repository, observer)).await;
     summary.lacks.extend(lacks);
-    Ok(Restored { manifest: Manifest { summary, contents }, part_bytes, pins })
+    Ok(Restored { manifest: Manifest { summary, contents }, part_bytes, pin_count: pinned.len() })
 }
 
 /// Returns the settings of a backup that could refuse its restore, or its other settings.

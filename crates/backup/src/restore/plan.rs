@@ -39,6 +39,8 @@ pub(super) struct Plan {
     pub(super) saved_acls: Protection,
     pub(super) foreign_ids: ForeignIds,
     pub(super) maker: Maker,
+    /// The IDs of the further backups that have told the state at `--until`. A continued restore has to find them too.
+    pub(super) consulted: Vec<String>,
 }
 
 pub(super) async fn make(
@@ -116,7 +118,7 @@ pub(super) async fn make(
     if asked.backup.is_some() && asked.is_whole() && !has_until && maker != Maker::ThisCluster {
         Box::pin(warnings::of_later_journal(repository, &manifest.summary, observer)).await;
     }
-    let (mut manifest, foreign_ids) =
+    let (mut manifest, foreign_ids, consulted) =
         reduce(manifest, (&label, &tail, maker), options, cluster, repository, observer).await?;
     let renamed =
         manifest.contents.topics.iter().filter(|topic| names.remove(&topic.id).is_none_or(|name| name != topic.name));
@@ -155,7 +157,7 @@ pub(super) async fn make(
     }
     warnings::of_share_groups(&manifest.contents.groups, observer);
     tail.keep_topics(&manifest.contents.topics);
-    Ok(Plan { manifest, tail, saved_acls, foreign_ids, maker })
+    Ok(Plan { manifest, tail, saved_acls, foreign_ids, maker, consulted })
 }
 
 /// `label` names the source in [`RESTORE_CONFIG`].
@@ -166,7 +168,7 @@ async fn reduce(
     cluster: &Cluster,
     repository: &Repository,
     observer: &dyn Observer,
-) -> Result<(Manifest, ForeignIds), Error> {
+) -> Result<(Manifest, ForeignIds, Vec<String>), Error> {
     let (saved, wanted) = (Patterns::new(&summary.selection), &options.transfer.topics);
     let is_wanted =
         |name: &str| Patterns::new(wanted).covers(name) || (name == SCHEMAS_TOPIC && options.restores(Part::Schemas));
@@ -182,6 +184,7 @@ async fn reduce(
     let wider = wanted.iter().filter(|name| is_pattern(name) && !saved.covers(name));
     summary.lacks.extend(wider.map(|pattern| format!("any topic `{pattern}` outside of the backup's scope")));
     let registry = contents.topics.extract_if(.., |topic| schemas::is_registry(topic)).last();
+    let mut consulted = Vec::new();
     if let Some(until_ms) = options.until_ms {
         summary.inexact = Some("each partition ends by the times of its own records".to_owned());
         let budget = &Budget::new(repository, &options.transfer);
@@ -236,6 +239,8 @@ async fn reduce(
         if options.restores(Part::Groups) {
             before.rewind(&mut contents, &shortened, observer);
         }
+        consulted = before.consulted;
+        consulted.retain(|id| *id != summary.id);
     }
     crate::configs::inherit_retention(&mut contents.topics, &contents.settings);
     retention::warn_of_compaction(options, &contents.topics, observer);
@@ -336,7 +341,7 @@ async fn reduce(
     contents.users.retain(|_| options.restores(Part::Users));
     contents.acls.retain(|_| options.restores(Part::Acls));
     contents.quotas.retain(|_| options.restores(Part::Quotas));
-    Ok((Manifest { summary, contents }, compared.foreign_ids))
+    Ok((Manifest { summary, contents }, compared.foreign_ids, consulted))
 }
 
 /// Returns the best backup that has all wanted topics, without its other topics. No kept point of `journal` has them.

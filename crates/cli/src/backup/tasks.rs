@@ -59,7 +59,7 @@ pub(super) async fn restore(
     repository: &Repository,
 ) -> Result<Exit, Failure> {
     let options = arguments.options();
-    let Restored { manifest: Manifest { summary, contents }, part_bytes, pins } =
+    let Restored { manifest: Manifest { summary, contents }, part_bytes, pin_count } =
         restore::run(&options, cluster, repository, &Terminal).await?;
     let report = if arguments.transfer.dry_run {
         let chunks = contents.topics.iter().flat_map(|topic| topic.chunks());
@@ -67,9 +67,15 @@ pub(super) async fn restore(
             .map(|(_, chunk)| chunk.size_bytes)
             .chain(part_bytes)
             .fold((0, 0), |sum, bytes| (sum.0 + 1, sum.1 + bytes));
-        let of_pin = [Operation::Put, Operation::Head, Operation::Delete].into_iter().filter(|_| pins);
+        let pins = pin_count as u64;
+        let of_pins = [
+            (Operation::Put, pins),
+            (Operation::List, pins.min(1)),
+            (Operation::Head, pins),
+            (Operation::Delete, pins),
+        ];
         let report = Report::new("would be restored").planning(Operation::Get, requests, bytes);
-        of_pin.fold(report, |report, operation| report.planning(operation, 1, 0))
+        of_pins.into_iter().fold(report, |report, (operation, requests)| report.planning(operation, requests, 0))
     } else {
         Report::new("restored")
     };

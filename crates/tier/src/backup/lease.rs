@@ -40,7 +40,7 @@ pub struct Lease<'a> {
 impl<'a> Lease<'a> {
     /// Fails with [`BackupError::Busy`] while a command with the other purpose has a lease.
     pub async fn acquire(store: &'a Store, purpose: Purpose) -> Result<Lease<'a>, BackupError> {
-        let prefix = format!("{LEASES}/{purpose:?}-").to_ascii_lowercase();
+        let prefix = prefix_of(purpose);
         let lease = Lease { store, key: new_key(&prefix), prefix, replaced: Vec::new(), written: Instant::now() };
         store.put(&lease.key, Bytes::new()).await?;
         if let Err(error) = lease.check_others().await {
@@ -48,6 +48,21 @@ impl<'a> Lease<'a> {
             return Err(error);
         }
         Ok(lease)
+    }
+
+    /// Returns the keys of the deletions that may be running. The caller has just written an object among the leases, which tells
+    /// the time of the store.
+    pub async fn of_deletions(store: &Store) -> Result<BTreeSet<String>, StoreError> {
+        let (objects, prefix) = (store.list(LEASES).await?, prefix_of(Purpose::Delete));
+        let now_ms = objects.iter().map(|object| object.modified_ms).max().unwrap_or(0);
+        let ended: BTreeSet<_> = objects.iter().filter_map(|object| object.key.strip_suffix(ENDED)).collect();
+        let valid = objects.iter().filter(|object| {
+            object.key.starts_with(&prefix)
+                && is_lease(&object.key)
+                && !ended.contains(&*object.key)
+                && now_ms - object.modified_ms <= LEASE_DURATION.as_millis() as i64
+        });
+        Ok(valid.map(|object| object.key.clone()).collect())
     }
 
     /// Renews the lease. Returns only when half of its duration has passed without a renewal: the command must stop then.
@@ -102,6 +117,10 @@ impl<'a> Lease<'a> {
         let _ = self.store.with_patience(Duration::ZERO).delete_all(&expired).await;
         Ok(())
     }
+}
+
+fn prefix_of(purpose: Purpose) -> String {
+    format!("{LEASES}/{purpose:?}-").to_ascii_lowercase()
 }
 
 fn new_key(prefix: &str) -> String {

@@ -50,7 +50,7 @@ impl Pin {
     }
 
     /// A pin that cannot be deleted expires.
-    pub async fn remove(&self, store: &Store) {
-        let _ = store.with_patience(PATIENCE).delete(&self.key).await;
+    pub async fn remove(&self, store: &Store) -> Result<(), StoreError> {
+        store.with_patience(PATIENCE).delete(&self.key).await
     }
 }
