@@ -170,11 +170,15 @@ impl Upserts {
     fn read(&mut self, index: usize, log: &[Record]) {
         let (from, partition) = (self.progress.positions[index].offset as usize, index as i32);
         self.progress.positions[index].offset = from.max(log.len()) as Offset;
-        for &Record { key, timestamp_ms, is_tombstone } in log.iter().skip(from) {
+        for (offset, &Record { key, timestamp_ms, is_tombstone }) in (0..).zip(log).skip(from) {
             let stamp = KeyStamp { partition, timestamp_ms, has_placeholder: false };
+            self.progress.recent_deletions.pass(partition, offset, is_tombstone, is_tombstone);
             match self.progress.settle_order(self.recent.order(&key, stamp), stamp) {
                 KeyOrder::Earlier | KeyOrder::Overtaken => continue,
-                KeyOrder::Later => self.rows.retain(|(other, _), _| *other != key),
+                KeyOrder::Later => {
+                    self.rows.retain(|(other, _), _| *other != key);
+                    self.doubted.forget(key);
+                }
                 KeyOrder::Unknown => {
                     let is_new = self.rows.remove(&(key, partition)).is_none();
                     match self.rows.range((key, i32::MIN)..=(key, i32::MAX)).count() as u64 {
@@ -192,12 +196,9 @@ impl Upserts {
 
     fn settle_doubts(&mut self, logs: &[Vec<Record>], are_readable: bool) {
         let mut doubted = std::mem::take(&mut self.doubted);
-        let wanted = doubted.to_read(&self.progress, 0).filter(|_| are_readable);
-        for (since_ms, index) in
-            wanted.iter().flat_map(|(since_ms, all)| all.iter().map(move |index| (*since_ms, *index)))
-        {
-            let read = &logs[index][..self.progress.positions[index].offset as usize];
-            for &Record { key, timestamp_ms, .. } in read.iter().skip_while(|record| record.timestamp_ms < since_ms) {
+        let wanted = doubted.spans(&self.progress).filter(|_| are_readable);
+        for &(index, span) in wanted.iter().flatten() {
+            for &Record { key, timestamp_ms, .. } in &logs[index][span.start as usize..span.end as usize] {
                 doubted.meet(key, KeyStamp { partition: index as i32, timestamp_ms, has_placeholder: false });
             }
         }

@@ -39,9 +39,12 @@ impl<Key: Ord + Copy> DoubtedRows<Key> {
         self.rows.len()
     }
 
-    /// Returns the time of the oldest row, and the partitions with a deletion that may follow a row. `None` if the times of the
-    /// deletions are unknown.
-    pub fn to_read(&self, progress: &Progress, _: TimestampMs) -> Option<(TimestampMs, Vec<usize>)> {
+    /// Returns the offsets of the deletions that may follow a row, with their partitions. `None` if the times of the deletions are
+    /// unknown, or a log is known to have lost some.
+    pub fn spans(&self, progress: &Progress) -> Option<Vec<(usize, DeletionSpan)>> {
+        if progress.lacks_recent_times {
+            return None;
+        }
         let mut oldest = BTreeMap::<i32, TimestampMs>::new();
         for (&(_, partition), &(time_ms, _)) in &self.rows {
             oldest.entry(partition).and_modify(|oldest_ms| *oldest_ms = time_ms.min(*oldest_ms)).or_insert(time_ms);
@@ -49,19 +52,12 @@ impl<Key: Ord + Copy> DoubtedRows<Key> {
         let deleting = progress.recent_times.iter().filter(|(own, times)| {
             oldest.iter().any(|(partition, time_ms)| partition != *own && times.deletion_ms >= Some(*time_ms))
         });
-        let since_ms = oldest.values().copied().min().filter(|_| !progress.lacks_recent_times)?;
-        Some((since_ms, deleting.map(|(partition, _)| *partition as usize).collect()))
-    }
-
-    /// Returns the offsets of those deletions, with their partitions. `None` if a log is known to have lost some.
-    pub fn spans(&self, progress: &Progress) -> Option<Vec<(usize, DeletionSpan)>> {
-        let (_, partitions) = self.to_read(progress, 0)?;
         let of_partition = |index: usize| {
             let read_end = progress.positions.get(index).map_or(0, |position| position.offset);
             let spans = progress.recent_deletions.of(index as i32);
             spans.map(move |span| (span.start >= 0 && span.end <= read_end).then_some((index, span)))
         };
-        partitions.into_iter().flat_map(of_partition).collect()
+        deleting.flat_map(|(partition, _)| of_partition(*partition as usize)).collect()
     }
 
     /// Takes a record that the table has read before.
@@ -96,7 +92,8 @@ mod tests {
         for (key, time_ms) in [('a', 10), ('b', 20), ('c', 30), ('d', 60)] {
             doubted.note(key, at(0, time_ms), &progress);
         }
-        assert_eq!(doubted.to_read(&progress, 0), Some((10, alloc::vec![1])));
+        progress.add_missing_spans();
+        assert_eq!(Vec::from_iter(doubted.spans(&progress).unwrap().iter().map(|(partition, _)| *partition)), [1]);
         for (key, stamp) in [('a', at(1, 50)), ('b', at(1, 15)), ('c', at(0, 40))] {
             doubted.meet(key, stamp);
         }
