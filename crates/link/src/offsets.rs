@@ -103,9 +103,12 @@ pub(crate) async fn copy(
     for (name, sides) in groups.iter().filter(|(name, _)| !theirs.denied.contains_key(**name)) {
         let known = written.offsets.get(*name);
         let mut offsets = decide(name, sides, written, &view, &mut remarks);
-        if is_final && let Err(error) = check_complete(name, sides, &view) {
+        let checked = if is_final { check_settled(sides, &view) } else { Ok(()) };
+        if let Err(error) = checked.and_then(|()| check_members(name, sides)) {
             incomplete.extend(sides.source.keys().map(|log| (log.topic, printable(&error))));
-            continue;
+            if is_final {
+                continue;
+            }
         }
         offsets.retain(|log, offset| {
             renews || !sides.here.contains_key(log) || known.and_then(|known| known.get(log)) != Some(offset)
@@ -184,13 +187,18 @@ fn inherit(written: &mut Written, groups: &BTreeMap<&str, Sides>, topics: &BTree
     written.mirrors.extend(topics);
 }
 
-/// Checks that a promotion leaves the group with an offset for each partition that it has read at the source.
-fn check_complete(name: &str, sides: &Sides, view: &BTreeMap<LogId, PartitionState>) -> Result<(), OperationError> {
+/// Checks that the copy has reached the offsets that a group can have at the source.
+fn check_settled(sides: &Sides, view: &BTreeMap<LogId, PartitionState>) -> Result<(), OperationError> {
     // The high watermark of a new leader may be below that of its predecessor.
     let is_settled = |state: &PartitionState| state.source_end_offset.is_some_and(|end| end <= state.high_watermark);
     if let Some(log) = sides.source.keys().find(|log| !view.get(log).is_some_and(is_settled)) {
         return Err(OperationError::NotYet(format!("partition {} has no leader here with all records", log.partition)));
     }
+    Ok(())
+}
+
+/// Checks that a promotion leaves the group with an offset for each partition that it has read at the source.
+fn check_members(name: &str, sides: &Sides) -> Result<(), OperationError> {
     if sides.members == Some(Members::Present) && sides.source.keys().any(|log| !sides.here.contains_key(log)) {
         return Err(OperationError::NotYet(format!(
             "group `{name}` has members here and no offsets for the topic; stop them for the promotion"

@@ -63,6 +63,10 @@ pub(crate) async fn run(link: Rc<Link>) {
                 mirrors.iter().for_each(|(id, _)| _ = obstacles.entry(*id).or_insert_with(|| printable(&error)));
             }
         }
+        let is_running = |(id, since_ms): &(TopicId, TimestampMs)| {
+            link.is_metadata_leader() && image.links().mirror(*id).is_some_and(|mirror| mirror.since_ms == *since_ms)
+        };
+        link.progress().closed_ms.lock().retain(|key, _| is_running(key));
         *link.progress().obstacles.lock() = obstacles;
         let is_idle = mirrors.is_empty();
         drop(image);
@@ -92,6 +96,14 @@ async fn round(
     }
     let topics: Vec<&SourceTopic> = found.iter().map(|(.., topic)| *topic).collect();
     let fences = fences(&source, &topics).await?;
+    for ((id, mirror, _), fence) in found.iter().zip(&fences) {
+        let (key, mut closed_ms) = ((*id, mirror.since_ms), link.progress().closed_ms.lock());
+        match fence {
+            Ok(Some(Fence::Confirmed | Fence::Pending)) => _ = closed_ms.entry(key).or_insert_with(steady_ms),
+            Ok(_) => _ = closed_ms.remove(&key),
+            Err(_) => {}
+        }
+    }
     // A partition that was added before the fence has to be copied too.
     let now = source.metadata(Topics::Named(&names)).await?.topics;
     let questions = topics.iter().flat_map(|topic| {
@@ -195,7 +207,7 @@ fn failure_to_close(error: &OperationError) -> String {
     ))
 }
 
-/// Returns the obstacles that these promotions would meet once their sources are closed, apart from those of single groups.
+/// Returns the obstacles that these promotions would meet once their sources are closed.
 async fn obstacles_to_closing(
     link: &Link,
     source: &Cluster,
@@ -211,7 +223,14 @@ async fn obstacles_to_closing(
         }
     }
     let mut obstacles = shortened(link, source, topics).await?;
-    copy_settings(link, &mut topics.keys().copied().collect(), &mut obstacles).await?;
+    let mut topics = BTreeSet::from_iter(topics.keys().copied());
+    copy_settings(link, &mut topics, &mut obstacles).await?;
+    let mut written = link.written.lock().await;
+    // The other mirrors still need their renewal.
+    let renewed = written.renewed;
+    let copied = offsets::copy(link, source, &topics, &mut written, false).await;
+    written.renewed = renewed;
+    obstacles.extend(copied?.incomplete);
     Ok(obstacles)
 }
 

@@ -8,12 +8,12 @@ use chronik_controller::metadata::Metadata;
 use chronik_kafka::links::LinkService;
 use chronik_kafka::quota::QuotaManager;
 use chronik_replica::partition::registry::PartitionRegistry;
-use chronik_runtime::clock::now_ms;
+use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_runtime::config::Config;
 use chronik_runtime::config::links::LinkConfig;
 use chronik_state::health::Health;
-use chronik_state::ids::{LogId, TopicId};
-use chronik_state::link::{Finding, Mirror, Phase, Selection};
+use chronik_state::ids::{LogId, TimestampMs, TopicId};
+use chronik_state::link::{CLOSED_MS_MAX, Finding, Mirror, Phase, Selection};
 use chronik_state::metadata::{Controller, Decision, Image, MetadataError, Topic};
 use chronik_wire::links::{
     self as wire, Cause, LinkCommand, LinkQuery, LinkReport, LinkScope, LinkState, PartitionState, Remarks,
@@ -47,6 +47,8 @@ pub(crate) struct Progress {
     /// The groups, ACLs and quotas that were left out.
     pub(crate) notes: Mutex<Vec<String>>,
     pub(crate) obstacles: Mutex<BTreeMap<TopicId, String>>,
+    /// By a promotion's topic and start: the steady time at which this node first found its source closed.
+    pub(crate) closed_ms: Mutex<BTreeMap<(TopicId, TimestampMs), TimestampMs>>,
     pub(crate) remarks: Mutex<BTreeMap<TopicId, Remarks>>,
 }
 
@@ -187,6 +189,12 @@ impl Links {
                 });
             }
             state.trouble = state.trouble.take().into_iter().chain(finding.map(trouble_of)).min_by_key(Trouble::cause);
+            let closed_ms = progress.closed_ms.lock().get(&(topic.id, mirror.since_ms)).map(|ms| steady_ms() - ms);
+            let overdue = closed_ms.filter(|ms| *ms > CLOSED_MS_MAX).map(|ms| {
+                let detail = format!("the promotion has waited for {} s at a read-only source", ms / 1000);
+                trouble(Cause::SourceClosed, format_args!("{detail}, so neither cluster accepts records"))
+            });
+            state.trouble = state.trouble.take().or(overdue);
             let obstacle = progress.obstacles.lock().get(&topic.id).cloned();
             state.obstacle = obstacle.filter(|_| mirror.phase == Phase::Promoting).unwrap_or_default();
         }

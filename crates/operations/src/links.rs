@@ -375,8 +375,8 @@ pub fn way_out(cause: Cause, topic: &str) -> String {
                 .to_owned()
         }
         Cause::SourceClosed => format!(
-            "{} completes the move. To stay at the source, run `chronik-server topic set SOURCE_TOPIC --unset \
-             chronik.read.only` there",
+            "{} completes the move, and shows what it waits for. To stay at the source, cancel a running promotion with \
+             {resume}, and then run `chronik-server topic set SOURCE_TOPIC --unset chronik.read.only` at the source",
             run("promote")
         ),
         Cause::Reversible => format!("{} makes this topic a mirror of the opened one", run("reverse")),

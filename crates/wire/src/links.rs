@@ -301,7 +301,7 @@ pub enum Cause {
     Reversible = 14,
     /// The mirror has deleted records that its source still has.
     Shortened = 15,
-    /// A cancelled promotion has left the source read-only. The copy goes on.
+    /// The source is read-only, and the promotion was cancelled or takes long. The copy goes on.
     SourceClosed = 16,
 }
 

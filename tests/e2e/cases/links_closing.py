@@ -4,7 +4,7 @@ import shutil
 from pathlib import Path
 
 from harness import commands, transactions
-from harness.backups import fill
+from harness.backups import commit, committed, fill
 from harness.configs import config_values
 from harness.context import equal, eventually
 from harness.links import (
@@ -101,3 +101,39 @@ def a_backlog_leaves_the_reserve_of_its_disk(cx):
     filler.unlink()
     wait_until_equal(east, west, topic)
     wait_until_well(west, topic)
+
+
+@breadth
+@case(**OWN)
+def a_group_that_would_block_a_promotion_leaves_the_source_open(cx):
+    east, west = linked(cx)
+    topic, own = east.topic(), west.topic()
+    east.write(topic, "first")
+    west.write(own, "here")
+    member = west.consumer("billing")
+    member.subscribe([own])
+    eventually(lambda: member.poll(0.1) and member.assignment(), "the group has a member here", 60)
+    commit(east, "billing", topic, 1)
+    wait_until_equal(east, west, topic)
+    west.link("promote", topic, "--keep-group-offsets", "--no-wait")
+    wait_for_obstacle(west, "the source stays open: group `billing` has members here")
+    east.write(topic, "second")
+    member.close()
+    west.wait_for_state(topic, "PROMOTED")
+    equal((west.values(topic), committed(west, "billing", topic)[0]), (["first", "second"], 1))
+
+
+@breadth
+@case(**OWN)
+def a_long_wait_at_a_closed_source_is_a_problem(cx):
+    east, west = linked(cx, throttle="128KiB")
+    wait_until_equal(east, west, topic := east.topic())
+    fill(east, topic, 50)
+    commands.run(east, "topic", "set", topic, f"{READ_ONLY}=true")
+    west.link("promote", topic, "--no-wait")
+    row = shows_trouble(west, topic, "SOURCE_CLOSED", "link resume")
+    assert row["phase"] == "PROMOTING" and "has waited for" in row["detail"], row
+    west.link("resume", topic)
+    commands.run(east, "topic", "set", topic, "--unset", READ_ONLY)
+    west.wait_for_state(topic, "COPYING")
+    east.write(topic, "accepted")

@@ -38,7 +38,8 @@ pub use groups::{GroupPosition, GroupStep};
 pub use identity::{derived_id, id_or_derived};
 pub use mirror::{Cut, LinkRecord, Links, Mark, Mirror, MirrorPartition, Phase, Source};
 pub use promotion::{
-    Closing, Fence, Next, Obstacle, PartitionEnds, Promotion, QUIET_MS, copied_group_offset, missing_head,
+    CLOSED_MS_MAX, Closing, Fence, Next, Obstacle, PartitionEnds, Promotion, QUIET_MS, copied_group_offset,
+    missing_head,
 };
 pub use reversal::{FormerPartition, OpenedPartition, PartitionReversal, plan_reversal};
 pub use selection::Selection;

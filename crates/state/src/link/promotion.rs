@@ -15,7 +15,9 @@ use crate::rule::{Rule, upheld};
 
 /// The time for which the ends of a source that cannot be made read-only have to stand still.
 pub const QUIET_MS: i64 = 3_000;
-/// An open source is closed only while the copy is at most so far behind it.
+/// A promotion that keeps its source closed for longer is a problem.
+pub const CLOSED_MS_MAX: i64 = 10_000;
+/// An open source is closed only while the copy is at most so far behind it, and would take at most so long to reach its end.
 const CLOSING_LAG_MS: i64 = 3_000;
 
 /// Whether the source refuses producers.
@@ -58,7 +60,7 @@ pub enum Obstacle {
     NoLeader(PartitionIndex),
     /// The offsets that are left, in all partitions.
     Behind(i64),
-    /// The same for the offsets that an open source had a moment ago.
+    /// The same at an open source: those that it had a moment ago, or all if the copy is too slow for them.
     Backlog(i64),
     Unchecked(PartitionIndex),
     SourceIsWritten,
@@ -89,9 +91,17 @@ pub struct Closing {
     recent: Vec<RecentEnds>,
 }
 
-/// The last ends that the source has told for one partition, each with its time, oldest first.
+/// The last readings of one partition, oldest first.
 #[derive(Debug, Clone, Default)]
-struct RecentEnds(VecDeque<(TimestampMs, Offset)>);
+struct RecentEnds(VecDeque<Reading>);
+
+#[derive(Debug, Clone, Copy)]
+struct Reading {
+    time_ms: TimestampMs,
+    end_offset: Offset,
+    /// That of the copy, if it has a leader.
+    high_watermark: Option<Offset>,
+}
 
 impl Promotion {
     /// Takes one reading of all partitions of the source, by their indexes.
@@ -126,20 +136,24 @@ impl Closing {
     /// Takes one reading of all partitions, and returns the reason why the source stays open.
     pub fn on_ends(&mut self, partitions: &[PartitionEnds<'_>], now_ms: TimestampMs) -> Result<(), Obstacle> {
         self.recent.resize_with(partitions.len(), RecentEnds::default);
-        for (recent, partition) in self.recent.iter_mut().zip(partitions) {
-            recent.note(partition.source.map(|(_, end_offset)| end_offset), now_ms);
-        }
-        let (mut behind, mut unchecked) = (0_i64, None);
+        self.recent.iter_mut().zip(partitions).for_each(|(recent, partition)| recent.note(partition, now_ms));
+        let (mut behind, mut left, mut copied, mut unchecked) = (0_i64, 0_i64, 0_i64, None);
+        let between = |start: Offset, end: Offset| end.saturating_sub(start).max(0);
         for ((index, partition), recent) in (0..).zip(partitions).zip(&self.recent) {
             let Position { end_offset, high_watermark, is_checked } = partition.position(index)?;
+            let (earlier_end, earlier_copy) =
+                (recent.0.front().map(|it| it.end_offset), recent.0.iter().find_map(|it| it.high_watermark));
             // The source may have been truncated since.
-            let wanted = recent.0.front().map_or(end_offset, |(_, earlier)| end_offset.min(*earlier));
-            behind = behind.saturating_add(wanted.saturating_sub(high_watermark).max(0));
+            behind = behind.saturating_add(between(high_watermark, end_offset.min(earlier_end.unwrap_or(end_offset))));
+            left = left.saturating_add(between(high_watermark, end_offset));
+            copied = copied.saturating_add(between(earlier_copy.unwrap_or(high_watermark), high_watermark));
             unchecked = unchecked.or((!is_checked).then_some(index));
         }
         match unchecked {
             _ if behind > 0 => Err(Obstacle::Backlog(behind)),
             Some(index) => Err(Obstacle::Unchecked(index)),
+            // A burst can be recent, and still take long to copy.
+            None if left > copied => Err(Obstacle::Backlog(left)),
             None => Ok(()),
         }
     }
@@ -147,12 +161,12 @@ impl Closing {
 
 impl RecentEnds {
     /// Keeps the reading before this one whatever its age: no copy reaches the present end of a source with steady producers.
-    fn note(&mut self, end_offset: Option<Offset>, now_ms: TimestampMs) {
-        let Some(end_offset) = end_offset else { return self.0.clear() };
-        while self.0.len() > 1 && now_ms - self.0[0].0 > CLOSING_LAG_MS {
+    fn note(&mut self, partition: &PartitionEnds<'_>, time_ms: TimestampMs) {
+        let Some((_, end_offset)) = partition.source else { return self.0.clear() };
+        while self.0.len() > 1 && time_ms - self.0[0].time_ms > CLOSING_LAG_MS {
             self.0.pop_front();
         }
-        self.0.push_back((now_ms, end_offset));
+        self.0.push_back(Reading { time_ms, end_offset, high_watermark: partition.copy.map(|(offset, _)| offset) });
     }
 }
 

@@ -317,8 +317,9 @@ fn a_source_stays_open_until_the_copy_has_reached_its_first_ends() {
     );
     assert_eq!(closing.on_ends(&[PartitionEnds { copy: None, ..at(9, 3) }, at(5, 5)], 0), Err(Obstacle::NoLeader(0)));
     assert_eq!(closing.on_ends(&[at(20, 3), at(5, 4)], 0), Err(Obstacle::Backlog(7)));
-    assert_eq!(closing.on_ends(&[at(30, 9), at(8, 5)], 0), Ok(()), "producers go on");
-    assert_eq!(closing.on_ends(&[at(30, 9), at(4, 4)], 0), Ok(()), "the source was truncated");
+    assert_eq!(closing.on_ends(&[at(30, 9), at(8, 5)], 0), Err(Obstacle::Backlog(24)), "a burst");
+    assert_eq!(closing.on_ends(&[at(30, 25), at(8, 5)], 0), Ok(()), "producers go on");
+    assert_eq!(closing.on_ends(&[at(30, 25), at(4, 4)], 0), Ok(()), "the source was truncated");
     let other_leader = PartitionEnds { source: Some((1, 8)), ..at(8, 5) };
     assert_eq!(closing.on_ends(&[at(30, 9), other_leader], 0), Err(Obstacle::Unchecked(1)));
     let overtaken = MirrorPartition { missed_offsets: 1, ..MirrorPartition::default() };
