@@ -3,19 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::backup::expired_backups;
-use chronik_tier::backup::{BackupError, Inventory, Purpose, Repository, Summary, Topic};
+use chronik_tier::backup::{BackupError, Inventory, Purpose, Repository, Summary};
 use chronik_units::text::harmless;
 use chronik_units::time::now_ms;
 
 use crate::catalogue::{Catalogue, no_backup, unfinished_topic};
-use crate::chain::{Chain, is_damage};
+use crate::chain::Chain;
 use crate::error::Error;
 use crate::lease::with_lease;
 use crate::progress::Observer;
 use pins::Pins;
+use whole_copies::WholeCopies;
 
 mod histories;
 mod pins;
+mod whole_copies;
 
 const CLOCK_SKEW_MS_MAX: i64 = 60_000;
 
@@ -131,13 +133,21 @@ pub async fn expired(
     }
     // A backup from a clock that was ahead must not count as the newest, and displace the real ones.
     let latest_ms = now_ms() + CLOCK_SKEW_MS_MAX;
-    summaries.retain(|summary| summary.point_ms <= latest_ms);
+    for Summary { id, .. } in summaries.extract_if(.., |summary| summary.point_ms > latest_ms) {
+        observer.remark(&harmless(&format!(
+            "warning: backup {id} stays, because its time lies in the future, and a restore takes it for the newest. Correct this \
+             machine's clock, or run `backup delete {id}`"
+        )));
+    }
     let backups: Vec<_> = summaries.iter().map(|summary| (summary.series(), summary.point_ms)).collect();
     let mut expired = BTreeSet::from_iter(expired_backups(&backups, keep, before_ms));
     spare_sources(&summaries, &mut expired, observer);
     if !expired.is_empty() {
-        spare_last_whole(repository, &summaries, &mut expired, observer).await?;
+        let mut copies = WholeCopies::load(repository, &summaries, observer).await?;
+        Box::pin(copies.spare_backups(&mut expired)).await?;
+        let compared = expired.clone();
         let histories = Box::pin(histories::spare_diverged(repository, &summaries, &mut expired, observer)).await?;
+        Box::pin(copies.spare_topics(&(&compared - &expired), &mut expired)).await?;
         // Only now, because a pin ends, and the backup that proves a loss has to outlast it.
         let pins = Pins::load(repository).await?;
         expired.retain(|index| !pins.spares(&summaries[*index].id, observer));
@@ -160,51 +170,9 @@ fn spare_sources(summaries: &[Summary], expired: &mut BTreeSet<usize>, observer:
         let last = Some(newest[&(cluster_id, selection)]).filter(|last| now_ms() < pins::end_ms(last.point_ms));
         let further = last.iter().flat_map(|last| &last.lacks).filter(|line| !lacks.contains(line));
         let Some(topic) = further.map(String::as_str).find_map(unfinished_topic) else { return true };
-        observer
-            .remark(&harmless(&format!("note: backup {id} stays, because the restore of topic `{topic}` may need it")));
+        observer.remark(&harmless(&format!(
+            "note: backup {id} stays, because the restore of topic `{topic}` may need it. If not, run `backup delete {id}`"
+        )));
         false
     });
-}
-
-/// Takes the newest backup that has all its chunks and stands for an expired one out of the `expired` indexes.
-async fn spare_last_whole(
-    repository: &Repository,
-    summaries: &[Summary],
-    expired: &mut BTreeSet<usize>,
-    observer: &dyn Observer,
-) -> Result<(), Error> {
-    let inventory = repository.inventory().await?;
-    let is_whole = |topic: &Topic| {
-        topic.chunks().all(|(index, chunk)| inventory.get(&chunk.key(&topic.id, index)) == Some(&chunk.size_bytes))
-    };
-    let mut unproven = BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series()));
-    for (index, summary) in summaries.iter().enumerate().rev() {
-        if !unproven.iter().any(|series| summary.series().replaces(series)) {
-            continue;
-        }
-        let topics = repository.manifest(&summary.id).await?.contents.topics;
-        if topics.iter().all(is_whole) && !has_damage(repository, &topics).await? {
-            unproven.retain(|series| !summary.series().replaces(series));
-            expired.remove(&index);
-        } else {
-            observer.remark(&harmless(&format!(
-                "warning: backup {} lacks chunks or has damaged ones, so it replaces no whole one. Check it with `backup verify`",
-                summary.id
-            )));
-        }
-    }
-    Ok(())
-}
-
-/// Reads only a directory. An object store keeps checksums itself, and charges for downloads.
-async fn has_damage(repository: &Repository, topics: &[Topic]) -> Result<bool, Error> {
-    for topic in topics.iter().filter(|_| repository.store.url().starts_with("file:")) {
-        for (index, chunk) in topic.chunks() {
-            match repository.read_chunk(&chunk.key(&topic.id, index), chunk).await {
-                Err(error) if is_damage(&error) => return Ok(true),
-                read => drop(read?),
-            }
-        }
-    }
-    Ok(false)
 }

@@ -332,3 +332,19 @@ def the_last_backup_of_a_hidden_topic_stays(cx):
         commands.run(cx, "acl", "add", "--user", "ann", "--operation", "read", "--topic", hidden)
         made.append(backups("create", code=INCOMPLETE)["backup"])
     assert f"backup {made[0]} stays" in backups.run("delete", "--keep", 1, "--yes").error
+
+
+@case(**OWN)
+def the_last_whole_copy_of_a_deleted_topic_stays(cx):
+    backups = with_records(cx, store := Directory(cx))
+    whole, before = backups("create")["backup"], backups.chunks()
+    produce_lines(cx, "orders", "later")
+    backups("create")
+    [chunk] = set(backups.chunks()) - set(before)
+    commands.run(cx, "topic", "delete", "orders", "--yes")
+    backups("create")
+    equal(backups("delete", "--keep", 2, "--dry-run")["backups"], [whole])
+    store.write(chunk, store.read(chunk)[::-1])
+    assert f"backup {whole} stays" in backups.run("delete", "--keep", 2, "--yes").error
+    backups("restore", "orders", "--backup", whole)
+    equal([record.value for record in records(cx, "orders")], [b"record"])

@@ -158,10 +158,12 @@ impl Series<'_> {
                 last_backups.retain(|id, (_, index)| *index > kept || !topics.contains(id));
             }
         }
-        let lacks = self.members.last().into_iter().flat_map(|newest| &self.summaries[*newest].lacks);
-        let hidden = Vec::from_iter(lacks.filter_map(|line| hidden_topics(line)).map(str::to_owned));
-        for (name, index) in last_backups.values().filter(|_| !hidden.is_empty()) {
-            if Patterns::new(&hidden).covers(name) && expired.remove(index) {
+        let lacks = self.members.last().map_or(&[][..], |newest| &self.summaries[*newest].lacks);
+        for (name, index) in last_backups.values() {
+            // The job saw the topic in spite of the lines that its backup has too.
+            let further = lacks.iter().filter(|line| !self.summaries[*index].lacks.contains(line));
+            let hides = |pattern: &str| Patterns::new(&[pattern.to_owned()]).covers(name);
+            if further.filter_map(|line| hidden_topics(line)).any(hides) && expired.remove(index) {
                 self.observer.remark(&harmless(&format!(
                     "warning: backup {0} stays, because it is the last with topic `{name}`, which ACLs now hide from the job. To give it \
                      up, run `backup delete {0}`",

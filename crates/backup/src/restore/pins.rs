@@ -41,11 +41,11 @@ impl Pins {
                     "note: the restore cannot pin backup {} in the store, so run no `backup delete` until it is complete: {error}",
                     pin.backup_id
                 )));
-                return Ok(pins);
+                break;
             }
             pins.0.push(pin);
         }
-        if timeout(DELETION_PATIENCE, outlast_deletions(repository)).await.is_err() {
+        if !pins.0.is_empty() && timeout(DELETION_PATIENCE, outlast_deletions(repository)).await.is_err() {
             observer.remark(
                 "warning: a `backup delete` that began before this restore has not ended, and may take its backup",
             );
@@ -54,6 +54,8 @@ impl Pins {
         for id in ids {
             // Any other failure of the store shows when the restore reads the records.
             if let Err(BackupError::Missing(_)) = repository.check_exists(id).await {
+                // The topics of an earlier run may need the other pins.
+                pins.0.retain(|pin| pin.backup_id == *id);
                 pins.remove(repository, observer).await;
                 return Err(no_backup(repository, &format!("{id}: it was deleted after the restore had read it")));
             }

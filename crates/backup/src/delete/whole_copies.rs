@@ -1,0 +1,126 @@
+//! Keeps the old backups whose replacements lack chunks or have damaged ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chronik_tier::backup::{Inventory, Repository, Summary, Topic};
+use chronik_units::text::{harmless, listed};
+
+use crate::chain::is_damage;
+use crate::error::Error;
+use crate::progress::Observer;
+
+/// The backups of a store, oldest first, and the state of their chunks.
+pub(super) struct WholeCopies<'a> {
+    repository: &'a Repository,
+    summaries: &'a [Summary],
+    observer: &'a dyn Observer,
+    inventory: Inventory,
+    /// By key, whether a chunk that was read is intact.
+    read: BTreeMap<String, bool>,
+}
+
+impl<'a> WholeCopies<'a> {
+    pub(super) async fn load(
+        repository: &'a Repository,
+        summaries: &'a [Summary],
+        observer: &'a dyn Observer,
+    ) -> Result<WholeCopies<'a>, Error> {
+        Ok(WholeCopies {
+            repository,
+            summaries,
+            observer,
+            inventory: repository.inventory().await?,
+            read: BTreeMap::new(),
+        })
+    }
+
+    /// Takes the newest backup that has all its chunks and stands for an expired one out of the `expired` indexes.
+    pub(super) async fn spare_backups(&mut self, expired: &mut BTreeSet<usize>) -> Result<(), Error> {
+        let summaries = self.summaries;
+        let mut unproven = BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series()));
+        for (index, summary) in summaries.iter().enumerate().rev() {
+            if !unproven.iter().any(|series| summary.series().replaces(series)) {
+                continue;
+            }
+            let mut is_whole = true;
+            for topic in self.repository.manifest(&summary.id).await?.contents.topics {
+                is_whole = is_whole && self.is_whole(&topic).await?;
+            }
+            if is_whole {
+                unproven.retain(|series| !summary.series().replaces(series));
+                expired.remove(&index);
+            } else {
+                self.observer.remark(&harmless(&format!(
+                    "warning: backup {} lacks chunks or has damaged ones, so it replaces no whole one. Check it with `backup verify`",
+                    summary.id
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// The same for a single topic, in the last kept backup that has it, and in the `diverged` ones: no later backup has their records.
+    pub(super) async fn spare_topics(
+        &mut self,
+        diverged: &BTreeSet<usize>,
+        expired: &mut BTreeSet<usize>,
+    ) -> Result<(), Error> {
+        let summaries = self.summaries;
+        for job in BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series().job)) {
+            // By the IDs of topics: those in a later kept backup, and those that are damaged there, with that backup.
+            let (mut seen, mut damaged) = (BTreeSet::new(), BTreeMap::<String, &str>::new());
+            for (index, summary) in summaries.iter().enumerate().rev().filter(|(_, it)| it.series().job == job) {
+                let is_kept = !expired.contains(&index);
+                if !is_kept && damaged.is_empty() {
+                    continue;
+                }
+                let topics = match self.repository.manifest(&summary.id).await {
+                    Err(error) if is_damage(&error) => continue,
+                    read => read?.contents.topics,
+                };
+                let mut replaced = BTreeMap::<&str, Vec<&str>>::new();
+                for topic in &topics {
+                    let is_last = is_kept && (seen.insert(topic.id.clone()) || diverged.contains(&index));
+                    if !is_last && !damaged.contains_key(&topic.id) {
+                        continue;
+                    }
+                    if !self.is_whole(topic).await? {
+                        damaged.entry(topic.id.clone()).or_insert(&summary.id);
+                    } else if let Some(later) = damaged.remove(&topic.id) {
+                        replaced.entry(later).or_default().push(&topic.name);
+                    }
+                }
+                if let Some((later, names)) = replaced.first_key_value().filter(|_| expired.remove(&index)) {
+                    self.observer.remark(&harmless(&format!(
+                        "warning: backup {} stays, because backup {later} lacks chunks of {} or has damaged ones. Check it with \
+                         `backup verify {later}`",
+                        summary.id,
+                        listed("topic", names)
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the chunks only in a directory. An object store keeps checksums itself, and charges for downloads.
+    async fn is_whole(&mut self, topic: &Topic) -> Result<bool, Error> {
+        for (index, chunk) in topic.chunks() {
+            let key = chunk.key(&topic.id, index);
+            if self.inventory.get(&key) != Some(&chunk.size_bytes) {
+                return Ok(false);
+            }
+            if self.repository.store.is_directory() && !self.read.contains_key(&key) {
+                let is_intact = match self.repository.read_chunk(&key, chunk).await {
+                    Err(error) if is_damage(&error) => false,
+                    read => read.map(|_| true)?,
+                };
+                self.read.insert(key.clone(), is_intact);
+            }
+            if self.read.get(&key) == Some(&false) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
