@@ -222,8 +222,11 @@ impl<'a> Visitor for Shredder<'a> {
 
     #[inline]
     fn named_number(&mut self, place: Place<'a>, owner: &str, number: i64, name: &str) {
-        if matches!(place.step.action, Action::Json | Action::Primitive(_)) {
-            self.numbers.note_name(place.step.id, owner, number, name);
+        match place.step.action {
+            Action::Json => self.numbers.note_name(place.step.id, owner, number, name),
+            // The column has one enum, whatever its name is in each version.
+            Action::Primitive(_) => self.numbers.note_name(place.step.id, "", number, name),
+            _ => {}
         }
     }
 

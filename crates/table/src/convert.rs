@@ -295,9 +295,12 @@ impl Converter {
         push: impl Fn(&mut RowWriter, &mut Registry) -> Result<Pushed, FileError>,
     ) -> Result<(), Trouble> {
         let stamp = KeyStamp { partition: record.partition, timestamp_ms: record.timestamp_ms, has_placeholder: false };
+        let has_one_row = self.key_scope == KeyScope::Topic;
+        if let Some(keys) = self.keys.as_mut().filter(|_| has_one_row) {
+            keys.order_by_all_records();
+        }
         let keyed = self.keys.as_ref().zip(record.key).filter(|_| self.key_scope != KeyScope::Partition);
         let order = keyed.map(|(keys, key)| keys.order(key, stamp));
-        let has_one_row = self.key_scope == KeyScope::Topic;
         match keyed.filter(|_| has_one_row).and_then(|(keys, key)| keys.last_recent(key)) {
             _ if order == Some(KeyOrder::Unknown) => self.guess_order(1),
             Some(last) => self.progress.guess_move(last, stamp),
@@ -362,7 +365,11 @@ impl Converter {
             key.filter(|key| has_one_row && !keys.last_recent(key).is_some_and(|last| last.follows(stamp)));
         let (last, borrowed) =
             moving_key.map(|key| (keys.last_recent(key), keys.take_borrowed(key))).unwrap_or_default();
-        let mut is_ambiguous = false;
+        let (mut is_ambiguous, mut has_moved_on) = (false, false);
+        if let Some(key) = key.filter(|_| order.is_some() && !has_one_row) {
+            has_moved_on = keys.note_in_partition(key, stamp);
+            self.progress.note_recent(stamp, false);
+        }
         match key.zip(order) {
             Some((key, order)) if has_one_row || row.is_none() => {
                 keys.note_recent(key, KeyStamp { has_placeholder: !unchanged.is_empty(), ..stamp });
@@ -382,7 +389,8 @@ impl Converter {
                         );
                     }
                 } else if row.is_none() {
-                    self.progress.count_undeleted(others.len() as u64);
+                    // A key that has moved has a later row, and any further one counts as doubled.
+                    self.progress.count_undeleted(if has_moved_on { 0 } else { others.len() as u64 });
                 } else if order == KeyOrder::Unknown && replaced.is_none() && others.is_empty() {
                     output.doubted.note(keys.hash(key), stamp, &self.progress);
                 }

@@ -173,8 +173,7 @@ impl OpenTable<'_> {
         let (progress, written) = (&mut converter.progress, ends.written.as_deref());
         progress.end_turn(written);
         if let Some((keys, written)) = converter.keys.as_mut().zip(written) {
-            keys.recent.end_turn(&progress.positions, written);
-            keys.forget_borrowed();
+            keys.end_turn(&progress.positions, written);
         }
         let ends_first_copy = is_complete && self.progress.is_first_copy;
         let is_inherited = self.record.head.topic_id != self.progress.topic_id;

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::collections::hash_map::Entry;
 use std::hash::{BuildHasher, RandomState};
 
-use chronik_state::table::{Borrowed, KeyOrder, KeyStamp, RecentKeys};
+use chronik_state::ids::Offset;
+use chronik_state::table::{Borrowed, KeyOrder, KeyStamp, Position, RecentKeys};
 use chronik_table_rows::{RowPlace, Unchanged};
 use rustc_hash::FxHashMap;
 
@@ -26,7 +27,10 @@ pub(crate) struct Keys {
     shards: Vec<FxHashMap<KeyHash, (i32, Row)>>,
     /// The rows of a key in further partitions.
     doubles: BTreeMap<(KeyHash, i32), Row>,
-    pub(crate) recent: RecentKeys<KeyHash>,
+    /// Without the key scope `topic` these are only the deletions, which need less memory.
+    recent: RecentKeys<KeyHash>,
+    /// In such a scope, all recent records. A change to `topic` needs them to order the unread ones.
+    all_recent: Option<RecentKeys<KeyHash>>,
     /// The placeholders of the recent records.
     borrowed: BTreeMap<KeyHash, Vec<(Unchanged, Borrowed)>>,
     files: BTreeMap<u32, FileRows>,
@@ -62,6 +66,7 @@ impl Keys {
             shards: vec![FxHashMap::default(); SHARDS],
             doubles: BTreeMap::new(),
             recent: RecentKeys::new(has_lost_recent),
+            all_recent: None,
             borrowed: BTreeMap::new(),
             files: BTreeMap::new(),
             current: 0,
@@ -129,6 +134,21 @@ impl Keys {
         self.recent.note(self.hash(key), stamp);
     }
 
+    /// Notes any record of a table without the key scope `topic`. Returns whether the key has a later one in another partition.
+    pub(crate) fn note_in_partition(&mut self, key: &[u8], stamp: KeyStamp) -> bool {
+        let hash = self.hash(key);
+        let all = self.all_recent.get_or_insert_with(|| self.recent.clone());
+        all.note(hash, stamp);
+        all.last(&hash).is_some_and(|last| last.partition != stamp.partition && last.timestamp_ms > stamp.timestamp_ms)
+    }
+
+    /// Precedes each record in the key scope `topic`.
+    pub(crate) fn order_by_all_records(&mut self) {
+        if let Some(all) = self.all_recent.take() {
+            self.recent = all;
+        }
+    }
+
     /// Returns the row of a key in a partition.
     pub(crate) fn row(&self, partition: i32, key: &[u8]) -> Option<Row> {
         let hash = self.hash(key);
@@ -148,13 +168,17 @@ impl Keys {
         }
     }
 
-    /// Forgets the placeholders of records that are no longer recent.
-    pub(crate) fn forget_borrowed(&mut self) {
+    /// Forgets the records that are no longer recent, and their placeholders. See [`RecentKeys::end_turn`].
+    pub(crate) fn end_turn(&mut self, positions: &[Position], written: &[Offset]) {
+        self.all_recent.iter_mut().chain([&mut self.recent]).for_each(|recent| recent.end_turn(positions, written));
         self.borrowed.retain(|hash, _| self.recent.last(hash).is_some());
     }
 
     /// Gives up the recent records if the keys would need more memory with them.
     pub(crate) fn limit_recent(&mut self, bytes_max: usize) {
+        if self.all_recent.is_some() && self.memory_bytes() > bytes_max {
+            self.all_recent = Some(RecentKeys::new(true));
+        }
         if self.memory_bytes() > bytes_max {
             self.recent = RecentKeys::new(true);
             self.borrowed.clear();
@@ -214,7 +238,8 @@ impl Keys {
         let places: usize = self.shards.iter().map(|shard| shard.capacity() * 8 / 7).sum();
         // The nodes of a tree are two thirds full.
         (places + self.doubles.len() * 3 / 2) * (size_of::<(KeyHash, (i32, Row))>() + 1)
-            + self.recent.count() * 3 / 2 * size_of::<(KeyHash, KeyStamp)>()
+            + (self.recent.count() + self.all_recent.as_ref().map_or(0, RecentKeys::count)) * 3 / 2
+                * size_of::<(KeyHash, KeyStamp)>()
             + self.borrowed.len() * BORROWED_BYTES
     }
 

@@ -40,6 +40,8 @@ def an_enum_value_under_two_names_is_a_problem(cx):
     assert "under two names" in until(cx.broker, renamed.topic)["reason"]
     resume(cx.broker, renamed.topic)
     equal(renamed.reports((0, b"\x08\1"), (1, b"\x08\1"), (2, b"\x08\1")), [False, False, True])
+    moved = Versions(cx, "message M { E state = 1; } enum E { NONE = 0; SENT = 1; }", "message M { F state = 1; } enum F { F_NONE = 0; F_SENT = 1; }")
+    equal(moved.reports((0, b"\x08\1"), (1, b"\x08\1")), [False, True], "the enum has another name too")
     added = versions("repeated E states", "", "SENT = 1;")
     equal(added.reports((0, b"\x08\0"), (1, b"\x0a\2\0\1"), (0, b"\x08\1")), [False, False, True], "a value without a name is its number")
 

@@ -136,3 +136,36 @@ def a_restart_in_the_first_copy_makes_no_exact_row_stale(cx):
     restart(cx)
     resume(cx.broker, topic)
     equal(until(cx.broker, topic, rows=42)["stale_rows"], 0)
+
+
+@case(**OWN)
+def a_change_of_the_scope_lets_no_older_record_replace_a_newer_row(cx):
+    """The writer of the first table restarts, and so can only report the key."""
+
+    def with_newer_row():
+        return HeldRow(cx, UPSERT, now_ms()).send((b"key", "newer", 10))
+
+    restarted = with_newer_row()
+    restart(cx)
+    for held, rows, stale_rows in (restarted, 3, 1), (with_newer_row(), 2, 0):
+        commands.run(cx, "topic", "set", held.topic, "chronik.table.key.scope=topic")
+        held.send((b"first", "again", 20))
+        held.producer.commit_transaction(WAIT_S)
+        until_complete(cx.broker, held.topic)
+        equal(until(cx.broker, held.topic, rows=rows)["stale_rows"], stale_rows)
+
+
+@case(**OWN)
+def a_key_that_moves_after_its_tombstone_is_not_stale(cx):
+    """Partition 0 has the tombstone, which the table reads last."""
+    topic, time_ms, producer = cx.topic(2, UPSERT), now_ms(), transactions.producer(cx)
+    producer.begin_transaction()
+    for key in b"moved", b"deleted":
+        producer.produce(topic, None, key, 0, timestamp=time_ms + 5)
+    equal(producer.flush(WAIT_S), 0)
+    for key, later_ms in (b"deleted", 0), (b"moved", 10):
+        send(cx, topic, [(key, "value")], partition=1, timestamp=time_ms + later_ms)
+    until(cx.broker, topic, rows=2)
+    producer.commit_transaction(WAIT_S)
+    until(cx.broker, topic, stale_rows=1)
+    equal(until_complete(cx.broker, topic)["stale_rows"], 1)

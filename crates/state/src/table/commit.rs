@@ -48,7 +48,7 @@ pub struct Progress {
     pub stale_sequence: i64,
     /// The same; `None` until a writer of version 0.15 has looked.
     pub has_old_rows: Option<bool>,
-    /// By partition, while `is_partial`. Without the key scope `topic`, only deletions count.
+    /// By partition, while `is_partial`. Without the key scope `topic`, versions up to 0.20.5 counted only deletions.
     pub recent_times: BTreeMap<i32, RecentTimes>,
     /// While `is_partial`: the offsets of those deletions.
     pub recent_deletions: RecentDeletions,

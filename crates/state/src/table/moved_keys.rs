@@ -157,7 +157,7 @@ impl Progress {
         (self.complete_ms.saturating_sub(noted_ms) < KEYS_MOVE_MS).then_some(partition)
     }
 
-    /// Notes the time of a record that has changed a table with the key scope `topic`, or of a deletion in any scope.
+    /// Notes the time of a record that has changed an upsert table with several partitions.
     pub fn note_recent(&mut self, stamp: KeyStamp, is_deletion: bool) {
         let first = RecentTimes { record_ms: stamp.timestamp_ms, deletion_ms: None };
         let times = self.recent_times.entry(stamp.partition).or_insert(first);
