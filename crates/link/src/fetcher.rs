@@ -284,7 +284,11 @@ impl Fetcher {
         }
         let answered = fetches.iter().map(|work| (work, answers.get(&key(work)).copied()));
         self.take(connection, answered.filter(|(_, answer)| answer.is_some() || notes_unchanged).collect()).await?;
-        self.link.throttle(bytes, began).await;
+        if let Some(pause) = self.link.throttle(bytes, began) {
+            let until_ms = now_ms().saturating_add(pause.as_millis() as i64);
+            self.assigned().iter().for_each(|(copy, _)| copy.observation.lock().throttled_until_ms = until_ms);
+            sleep(pause).await;
+        }
         Ok(())
     }
 

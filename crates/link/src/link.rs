@@ -19,7 +19,7 @@ use chronik_state::link::Report;
 use chronik_state::metadata::Image;
 use chronik_wire::links::{Cause, Trouble};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use crate::clients::Client;
 use crate::commands;
@@ -107,14 +107,12 @@ impl Link {
         Ok(())
     }
 
-    /// Returns when the throttle allows another fetch, after one of `bytes` that was sent at `began`.
-    pub(crate) async fn throttle(&self, bytes: usize, began: Instant) {
-        if let Some(rate) = self.config().throttle_bytes_per_second.filter(|_| bytes > 0) {
-            let until =
-                self.throttled_until.get().max(began) + Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64);
-            self.throttled_until.set(until);
-            sleep_until(until).await;
-        }
+    /// Counts a fetch of `bytes` that was sent at `began`, and returns the time until the throttle allows another.
+    pub(crate) fn throttle(&self, bytes: usize, began: Instant) -> Option<Duration> {
+        let rate = self.config().throttle_bytes_per_second.filter(|_| bytes > 0)?;
+        let until = self.throttled_until.get().max(began) + Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64);
+        self.throttled_until.set(until);
+        until.checked_duration_since(Instant::now())
     }
 }
 

@@ -20,6 +20,8 @@ pub(crate) struct Observation {
     pub(crate) began_ms: TimestampMs,
     /// The source's high watermark in its last answer, and the time of that answer.
     pub(crate) source_end: Option<(Offset, TimestampMs)>,
+    /// The source gets no request before this time, so its silence means nothing.
+    pub(crate) throttled_until_ms: TimestampMs,
     /// See [`MirrorPartition::reached_ms`].
     pub(crate) reached_ms: TimestampMs,
     pub(crate) checked_epoch: Option<LeaderEpoch>,
@@ -110,8 +112,9 @@ impl Observation {
             (Some(failure), _) if failure.cause() != Cause::Unreachable || silence_ms >= SILENCE_MS => {
                 (failure.cause(), failure.detail.clone())
             }
-            // A throttle may wait between two requests.
-            _ if silence_ms >= 3 * SILENCE_MS => (Cause::Unreachable, "the source's leader does not answer".to_owned()),
+            _ if silence_ms.min(now_ms - self.throttled_until_ms) >= 3 * SILENCE_MS => {
+                (Cause::Unreachable, "the source's leader does not answer".to_owned())
+            }
             (_, Some((offset, since_ms))) if now_ms - since_ms >= TRANSACTION_MS => {
                 let seconds = (now_ms - since_ms) / 1000;
                 (

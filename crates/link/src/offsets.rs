@@ -36,6 +36,16 @@ pub(crate) struct Copied {
     pub(crate) incomplete: BTreeMap<TopicId, String>,
 }
 
+/// The reason for a copy of offsets.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    Round,
+    /// A promotion looks for the groups that would block it. Like its last copy, it waits for the offsets of open transactions.
+    BeforeClosing,
+    /// All offsets are copied, and each group needs one.
+    BeforeOpening,
+}
+
 /// One group in both clusters.
 #[derive(Default)]
 struct Sides {
@@ -68,14 +78,15 @@ pub(crate) async fn leaders_view(link: &Link) -> Result<BTreeMap<LogId, Partitio
     Ok(view)
 }
 
-/// Copies the offsets that have changed, on these mirrors. With `is_final` it copies all, and each group needs one.
+/// Copies the offsets that have changed, on these mirrors.
 pub(crate) async fn copy(
     link: &Link,
     source: &Cluster,
     topics: &BTreeSet<TopicId>,
     written: &mut Written,
-    is_final: bool,
+    occasion: Occasion,
 ) -> Result<Copied, OperationError> {
+    let (is_final, is_stable) = (occasion == Occasion::BeforeOpening, occasion != Occasion::Round);
     let (image, config) = (link.image(), link.config());
     written.mirrors.retain(|id| image.links().mirror(*id).is_some_and(|mirror| !mirror.phase.is_open()));
     let mirrors = || image.mirrors_of(&config.name).filter(|(topic, _)| topics.contains(&topic.id));
@@ -86,8 +97,7 @@ pub(crate) async fn copy(
         return Ok(Copied { remarks, ..Copied::default() });
     }
     let local = link.local.cluster().await?;
-    let theirs =
-        groups::survey(source, Wanted { topic: &|name| source_ids.contains_key(name), is_stable: is_final }).await?;
+    let theirs = groups::survey(source, Wanted { topic: &|name| source_ids.contains_key(name), is_stable }).await?;
     let ours = groups::survey(&local, Wanted { topic: &|name| own_ids.contains_key(name), is_stable: false }).await?;
     let unread = unread_groups(&theirs, is_final && groups::may_hide_groups(source).await?);
     remarks.values_mut().for_each(|remarks| remarks.group_conflicts.extend(unread.clone()));
@@ -133,7 +143,8 @@ pub(crate) async fn copy(
         }
         failures.push(error);
     }
-    if renews && !is_final {
+    // A promotion has only some of the mirrors.
+    if renews && occasion == Occasion::Round {
         written.renewed = Some(Instant::now());
     }
     remarks.values_mut().flat_map(|remarks| [&mut remarks.group_conflicts, &mut remarks.notes]).for_each(shorten);

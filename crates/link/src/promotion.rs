@@ -25,10 +25,13 @@ use tokio::time::sleep;
 
 use crate::link::Link;
 use crate::observation::{lacks_head, printable};
+use crate::offsets::Occasion;
 use crate::status::{CopiedAccess, trouble_of};
 use crate::{offsets, sync};
 
 const ROUND_EVERY: Duration = Duration::from_millis(250);
+/// The topics whose sources are closed wait for each request of the checks for an open one.
+const PENDING_OFFSETS_WAIT: Duration = Duration::from_secs(3);
 
 /// The promotions, by their topic and the time at which they began.
 type Promotions = BTreeMap<(TopicId, TimestampMs), Stages>;
@@ -48,6 +51,7 @@ struct Stages {
 /// Runs for as long as the node does.
 pub(crate) async fn run(link: Rc<Link>) {
     let (mut images, mut promotions) = (link.links.metadata.subscribe(), Promotions::new());
+    let mut promoting_ids = BTreeSet::new();
     loop {
         images.mark_unchanged();
         let image = link.image();
@@ -63,18 +67,26 @@ pub(crate) async fn run(link: Rc<Link>) {
                 mirrors.iter().for_each(|(id, _)| _ = obstacles.entry(*id).or_insert_with(|| printable(&error)));
             }
         }
-        let is_running = |(id, since_ms): &(TopicId, TimestampMs)| {
-            link.is_metadata_leader() && image.links().mirror(*id).is_some_and(|mirror| mirror.since_ms == *since_ms)
-        };
-        link.progress().closed_ms.lock().retain(|key, _| is_running(key));
+        link.progress().closed_ms.lock().retain(|key, _| link.is_metadata_leader() && is_running(&link, *key));
         *link.progress().obstacles.lock() = obstacles;
-        let is_idle = mirrors.is_empty();
+        let last = std::mem::replace(&mut promoting_ids, BTreeSet::from_iter(mirrors.iter().map(|(id, _)| *id)));
+        let is_cancelled = |id| image.links().mirror(id).is_some_and(|mirror| mirror.may_have_closed_source);
+        let (is_idle, has_cancelled) = (mirrors.is_empty(), last.into_iter().any(is_cancelled));
         drop(image);
+        // The status shows a source that stays closed only after a round, which may be far off.
+        if has_cancelled {
+            Box::pin(sync::run_round(&link)).await;
+        }
         sleep(ROUND_EVERY).await;
         if is_idle {
             let _ = images.changed().await;
         }
     }
+}
+
+/// Returns whether the newest metadata still has the promotion of this topic that began at this time.
+fn is_running(link: &Link, (id, since_ms): (TopicId, TimestampMs)) -> bool {
+    link.image().links().mirror(id).is_some_and(|mirror| mirror.since_ms == since_ms)
 }
 
 async fn round(
@@ -137,6 +149,8 @@ async fn round(
             None => {
                 let lag = closing.on_ends(&partitions, now_ms).err();
                 match lag.map(|it| it.to_string()).or_else(|| trouble(&view, id)) {
+                    // The operator may have cancelled the promotion during a slow reading.
+                    None if !is_running(link, (id, mirror.since_ms)) => continue,
                     None if *may_close => {
                         let fence = make_read_only(&source, &topic.name).await;
                         // The next attempt needs new checks, unless it cannot close the source either.
@@ -225,12 +239,8 @@ async fn obstacles_to_closing(
     let mut obstacles = shortened(link, source, topics).await?;
     let mut topics = BTreeSet::from_iter(topics.keys().copied());
     copy_settings(link, &mut topics, &mut obstacles).await?;
-    let mut written = link.written.lock().await;
-    // The other mirrors still need their renewal.
-    let renewed = written.renewed;
-    let copied = offsets::copy(link, source, &topics, &mut written, false).await;
-    written.renewed = renewed;
-    obstacles.extend(copied?.incomplete);
+    let (mut written, brief) = (link.written.lock().await, source.with_total_timeout(PENDING_OFFSETS_WAIT));
+    obstacles.extend(offsets::copy(link, &brief, &topics, &mut written, Occasion::BeforeClosing).await?.incomplete);
     Ok(obstacles)
 }
 
@@ -277,7 +287,7 @@ async fn copy_the_rest(
 ) -> Result<BTreeSet<TopicId>, OperationError> {
     let access = copy_settings(link, &mut topics, obstacles).await?;
     let mut written = link.written.lock().await;
-    let copied = offsets::copy(link, source, &topics, &mut written, true).await?;
+    let copied = offsets::copy(link, source, &topics, &mut written, Occasion::BeforeOpening).await?;
     obstacles.extend(copied.incomplete.into_iter().filter(|(id, _)| topics.remove(id)));
     for (id, remarks) in copied.remarks.into_iter().filter(|(id, _)| topics.contains(id)) {
         publish(link, id, remarks, &access);

@@ -23,7 +23,7 @@ use tracing::{info, warn};
 use crate::access;
 use crate::link::{Link, Written, source_trouble};
 use crate::observation::{printable, trouble};
-use crate::offsets;
+use crate::offsets::{self, Occasion};
 use crate::replacement;
 use crate::status::{Round, trouble_of};
 
@@ -202,7 +202,8 @@ async fn sync_groups(link: &Link) {
         sleep(link.config().sync_interval).await;
         let Some(topics) = sound_mirrors(link) else { continue };
         let mut written = link.written.lock().await;
-        let copied = async { offsets::copy(link, &link.source.cluster().await?, &topics, &mut written, false).await };
+        let copied =
+            async { offsets::copy(link, &link.source.cluster().await?, &topics, &mut written, Occasion::Round).await };
         match copied.await {
             Ok(offsets::Copied { remarks, failures, .. }) => {
                 publish(link, remarks);

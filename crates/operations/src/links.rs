@@ -376,7 +376,7 @@ pub fn way_out(cause: Cause, topic: &str) -> String {
         }
         Cause::SourceClosed => format!(
             "{} completes the move, and shows what it waits for. To stay at the source, cancel a running promotion with \
-             {resume}, and then run `chronik-server topic set SOURCE_TOPIC --unset chronik.read.only` at the source",
+             {resume}, and then open the source's topic by `topic set --unset chronik.read.only`, with the source's address",
             run("promote")
         ),
         Cause::Reversible => format!("{} makes this topic a mirror of the opened one", run("reverse")),

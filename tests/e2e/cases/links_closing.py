@@ -1,9 +1,11 @@
 """The time in which neither cluster accepts records is short, or the status reports it. A copy leaves other topics their disk."""
 
 import shutil
+import time
 from pathlib import Path
 
-from harness import commands, transactions
+from confluent_kafka import TopicPartition
+from harness import commands, transactions, wire
 from harness.backups import commit, committed, fill
 from harness.configs import config_values
 from harness.context import equal, eventually
@@ -137,3 +139,51 @@ def a_long_wait_at_a_closed_source_is_a_problem(cx):
     commands.run(east, "topic", "set", topic, "--unset", READ_ONLY)
     west.wait_for_state(topic, "COPYING")
     east.write(topic, "accepted")
+
+
+@case(**OWN)
+def a_closed_source_acknowledges_the_retry_of_a_stored_batch(cx):
+    topic = cx.topic()
+
+    def send(sequence):
+        batch = wire.batch([b"once"], producer_id=7, producer_epoch=0, base_sequence=sequence, timestamp_ms=int(time.time() * 1000))
+        with wire.Connection(cx.port) as connection:
+            return wire.produce_error(connection.request(wire.PRODUCE, 3, wire.produce_body(topic, 0, batch)))
+
+    writer = transactions.RawProducer(cx, topic)
+    equal([send(0), *writer.produce(0, version=12)], [(0, 0), 0])
+    commands.run(cx, "topic", "set", topic, f"{READ_ONLY}=true")
+    equal([send(0), send(1)[0], *writer.produce(0, 1, version=12)], [(0, 0), POLICY_VIOLATION, 0, POLICY_VIOLATION])
+    equal(transactions.read(cx, topic, isolation="read_uncommitted"), [b"once", b"0"])
+
+
+@breadth
+@case(**OWN)
+def pending_offsets_leave_the_source_open(cx):
+    east, west = linked(cx)
+    east.write(topic := east.topic(), "first", "second")
+    commit(east, "billing", topic, 1)
+    wait_until_equal(east, west, topic)
+    writer = transactions.producer(east, transaction_timeout_ms=600_000)
+    writer.begin_transaction()
+    writer.send_offsets_to_transaction([TopicPartition(topic, 0, 2)], east.consumer("billing").consumer_group_metadata(), 60)
+    west.link("promote", topic, "--no-wait")
+    wait_for_obstacle(west, "the source stays open: cannot read the offsets of group `billing`")
+    east.write(topic, "third")
+    writer.commit_transaction(60)
+    west.wait_for_state(topic, "PROMOTED")
+    equal(committed(west, "billing", topic)[0], 2)
+
+
+@breadth
+@case(**OWN)
+def the_wait_for_a_throttle_is_no_silence_of_the_source(cx):
+    east = Site(cx, "east").start()
+    fill(east, topic := east.topic(), 1)
+    west = Site(cx, "west").link_to(east, throttle="1KiB").start()
+
+    def after_long_silence():
+        return next((row for row in west.status()["topics"] if (row["silence_seconds"] or 0) > 20), None)
+
+    row = eventually(after_long_silence, "the link waits after its first batch", 90)
+    equal((row["name"], row["state"]), (topic, "COPYING"))

@@ -80,7 +80,7 @@ pub(super) async fn run(arguments: &PromoteArguments, cluster: &Cluster) -> Resu
         promotion.row.0["obstacle"] = promotion.obstacle.into();
     }
     changed.extend(remarks::left_behind(change, &status, &topics));
-    let exits = [change::finish(change, changed), judge(&topics, &status, arguments.keep_group_offsets)];
+    let exits = [change::finish(change, changed), judge(&topics, &status, arguments)];
     Ok([ended?].into_iter().chain(exits).find(|exit| *exit != Exit::Done).unwrap_or(Exit::Done))
 }
 
@@ -187,9 +187,12 @@ fn refuse_group_conflicts(topics: &[MirrorStatus]) -> Result<(), Failure> {
     Err(Failure::new(problem, Exit::Refused))
 }
 
-/// Prints the remarks on the topics that have opened since `before`, and returns their verdict.
-fn judge(before: &[MirrorStatus], now: &LinksStatus, keeps_group_offsets: bool) -> Exit {
-    let mirrors = before.iter().map(|mirror| &mirror.topic).filter(|topic| is_mirror(topic.phase()));
+/// Prints the remarks on the topics that have opened since `before`, and returns their verdict. A topic that the command names counts
+/// also if it had opened before, as after a timeout of the first command.
+fn judge(before: &[MirrorStatus], now: &LinksStatus, arguments: &PromoteArguments) -> Exit {
+    let mirrors = before.iter().map(|mirror| &mirror.topic).filter(|topic| {
+        is_mirror(topic.phase()) || (topic.remarks.is_some() && arguments.change.topics.contains(&topic.name))
+    });
     let ids: BTreeSet<&Vec<u8>> = mirrors.map(|topic| &topic.topic_id).collect();
     let is_promoted = |now: &&MirrorStatus| now.topic.phase() == Phase::Promoted && ids.contains(&now.topic.topic_id);
     let promoted: Vec<&MirrorStatus> = now.topics.iter().filter(is_promoted).collect();
@@ -198,7 +201,7 @@ fn judge(before: &[MirrorStatus], now: &LinksStatus, keeps_group_offsets: bool) 
     let has_conflicts = remarks::print_all(&promoted, "conflict", |remarks| &remarks.group_conflicts);
     let unknown = promoted.iter().map(|now| &now.topic).filter(|topic| topic.remarks.is_none());
     let unknown: Vec<&str> = unknown.map(|topic| topic.name.as_str()).collect();
-    let problem = if has_conflicts && !keeps_group_offsets {
+    let problem = if has_conflicts && !arguments.keep_group_offsets {
         Problem::error(Code::SafetyCheck, "the topics are open, but groups may skip or repeat records")
             .fix("set their offsets before you start their consumers: chronik-server group reset")
     } else if has_omissions {

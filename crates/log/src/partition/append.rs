@@ -141,6 +141,14 @@ impl PartitionLog {
         self.append_new(&mut state, batch, producer, append, assigned)
     }
 
+    /// Returns the place of a producer's batch if the log has it already. It appends nothing.
+    pub fn find_duplicate(&self, batch: &ValidBatch<'_>, sync: SyncClass) -> Option<Appended> {
+        let Some(ProducerEntry::Batch(producer)) = ProducerEntry::of(batch) else { return None };
+        let state = self.state.lock();
+        let Ok(Verdict::Duplicate(original)) = state.producers.check(&producer) else { return None };
+        (!state.deleted).then(|| state.duplicate(original, self.needs_segments(&state, sync)))
+    }
+
     /// Lets the next batch of a new producer be appended although the memory for producers is full, if `admits` says so.
     pub fn reserve_producer(&self, producer_id: ProducerId, admits: impl FnOnce(ProducerMemory) -> bool) {
         let (mut state, memory) = (self.state.lock(), self.shared.producer_memory());

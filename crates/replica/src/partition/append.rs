@@ -189,8 +189,11 @@ impl Partition {
         if refuses_batch(current.is_closed, batch.is_control()) {
             return Err(ProduceError::Closed);
         }
-        check_writable(&current, batch.is_control())?;
-        let appended = self.log.append_checked(batch, max_timestamp, Append { leader_epoch, now_ms, sync, privileged }, admission)?;
+        let appended = match check_writable(&current, batch.is_control()) {
+            Ok(()) => self.log.append_checked(batch, max_timestamp, Append { leader_epoch, now_ms, sync, privileged }, admission)?,
+            // After a refused retry, the application would send a stored batch to the topic's new cluster too.
+            Err(refusal) => self.log.find_duplicate(&batch, sync).ok_or(refusal)?,
+        };
         if link.is_some() && !appended.duplicate {
             // On its way to the followers while it is on its way to this node's disk.
             leader.on_log_end(appended.last_offset + 1, pending.steady_ms());

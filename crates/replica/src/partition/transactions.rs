@@ -37,8 +37,6 @@ impl Partition {
         bumps_epoch: bool,
     ) -> Result<Option<Guard>, ProduceError> {
         self.epoch_as_leader().filter(|_| !self.rebuilds_transactions()).ok_or(ProduceError::NotLeader)?;
-        // The coordinator would add the partition, and each abort of a producer that retries would move the end of a closed log.
-        super::append::check_writable(&self.settings(), false)?;
         let batch = ProducerBatch {
             producer_id,
             producer_epoch,
@@ -46,7 +44,12 @@ impl Partition {
             last_sequence: first_sequence,
             is_transactional: true,
         };
-        Ok(self.log.begin_verification(&batch, bumps_epoch)?)
+        let guard = self.log.begin_verification(&batch, bumps_epoch)?;
+        // The coordinator would add the partition, and each abort of a producer that retries would move the end of a closed log.
+        if guard.is_some() {
+            super::append::check_writable(&self.settings(), false)?;
+        }
+        Ok(guard)
     }
 
     /// As [`Partition::append_internal`], for a batch without a sequence that belongs to a producer's transaction.

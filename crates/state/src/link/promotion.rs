@@ -213,7 +213,10 @@ impl fmt::Display for Obstacle {
             Obstacle::NoSourceLeader(index) => write!(f, "the source's leader of partition {index} does not answer"),
             Obstacle::NoLeader(index) => write!(f, "partition {index} has no leader here that copies it"),
             Obstacle::Behind(offsets) => {
-                write!(f, "{offsets} offsets are not copied yet; stop the producers, and let their transactions end")
+                write!(
+                    f,
+                    "{offsets} offsets are not copied yet; stop the producers, let their transactions end, or raise the link's throttle"
+                )
             }
             Obstacle::Backlog(offsets) => write!(
                 f,
