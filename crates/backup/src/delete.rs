@@ -34,9 +34,13 @@ struct Retention {
     kept: Vec<String>,
 }
 
-/// Deletes the backups under a lease on the store, and returns the deleted chunks.
+/// Deletes those of the bases that no restore has pinned, under a lease on the store, and returns the deleted chunks.
 pub(crate) async fn run(repository: &Repository, ids: &[String], observer: &dyn Observer) -> Result<Inventory, Error> {
-    let deletion = async { Ok(repository.delete(ids).await?) };
+    let deletion = async {
+        let pins = Pins::load(repository).await?;
+        let ids = Vec::from_iter(ids.iter().filter(|id| !pins.spares(id, observer)).cloned());
+        remove(repository, &ids, &pins).await
+    };
     with_lease(repository, Purpose::Delete, Box::pin(deletion), observer).await
 }
 
@@ -47,11 +51,7 @@ impl Choice {
         let deletion = async {
             let pins = self.narrow(repository, observer).await?;
             check_base(repository).await?;
-            let chunks = repository.delete(&self.ids).await?;
-            for pin in pins.of(&self.ids) {
-                _ = pin.remove(&repository.store).await;
-            }
-            Ok(chunks)
+            remove(repository, &self.ids, &pins).await
         };
         with_lease(repository, Purpose::Delete, Box::pin(deletion), observer).await
     }
@@ -78,6 +78,15 @@ impl Choice {
         }
         Ok(pins)
     }
+}
+
+/// Deletes backups with their pins. The caller holds a lease.
+async fn remove(repository: &Repository, ids: &[String], pins: &Pins) -> Result<Inventory, Error> {
+    let chunks = repository.delete(ids).await?;
+    for pin in pins.of(ids) {
+        _ = pin.remove(&repository.store).await;
+    }
+    Ok(chunks)
 }
 
 /// The chunks of a lost manifest only seem unused.
@@ -147,11 +156,17 @@ pub async fn expired(
         Box::pin(copies.spare_backups(&mut expired)).await?;
         let compared = expired.clone();
         let histories = Box::pin(histories::spare_diverged(repository, &summaries, &mut expired, observer)).await?;
-        Box::pin(copies.spare_topics(&(&compared - &expired), &mut expired)).await?;
+        let diverged = &compared - &expired;
+        Box::pin(copies.spare_partitions(&diverged, &mut expired)).await?;
         // Only now, because a pin ends, and the backup that proves a loss has to outlast it.
         let pins = Pins::load(repository).await?;
         expired.retain(|index| !pins.spares(&summaries[*index].id, observer));
+        let count = expired.len();
         Box::pin(histories.check_last_backups(&mut expired)).await?;
+        // The last backup of a hidden topic may be damaged too.
+        if expired.len() < count {
+            Box::pin(copies.spare_partitions(&diverged, &mut expired)).await?;
+        }
     }
     let ids = |is_expired| {
         let chosen = (0..summaries.len()).filter(|index| expired.contains(index) == is_expired);

@@ -22,6 +22,15 @@ struct Comparison<'a> {
     last_batches: Vec<(usize, LastBatch)>,
 }
 
+/// The meaning of a chunk that cannot be compared, because it is damaged.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Damaged {
+    /// It proves nothing, and each other reader names the damage.
+    IsSkipped,
+    /// The later backup cannot stand for the earlier records.
+    LacksRecords,
+}
+
 /// Takes the topics of a backup.
 pub(crate) fn ends_of(topics: &[Topic]) -> Ends {
     let chunks =
@@ -46,6 +55,7 @@ pub(crate) fn remove_logs(ends: &mut Ends, later: &[Topic], excused: impl Fn(&To
 pub(crate) async fn diverged(
     later: &[Topic],
     earlier: &[&Ends],
+    damaged: Damaged,
     repository: &Repository,
 ) -> Result<BTreeSet<usize>, Error> {
     let (mut found, mut comparisons) = (BTreeSet::new(), BTreeMap::new());
@@ -71,17 +81,20 @@ pub(crate) async fn diverged(
         }
     }
     comparisons.retain(|_, it| it.last_batches.iter().any(|(position, _)| !found.contains(position)));
-    let compared = stream::iter(&comparisons).map(|(key, comparison)| Box::pin(comparison.run(key, repository)));
+    let compared =
+        stream::iter(&comparisons).map(|(key, comparison)| Box::pin(comparison.run(key, damaged, repository)));
     found.extend(compared.buffer_unordered(PARALLEL_CHUNKS).try_concat().await?);
     Ok(found)
 }
 
 impl Comparison<'_> {
     /// Returns the states whose last batch the chunk has replaced.
-    async fn run(&self, key: &str, repository: &Repository) -> Result<Vec<usize>, Error> {
+    async fn run(&self, key: &str, damaged: Damaged, repository: &Repository) -> Result<Vec<usize>, Error> {
         let bytes = match repository.read_chunk(key, self.chunk).await {
-            // It proves nothing, and each other reader names the damage.
-            Err(error) if is_damage(&error) => return Ok(Vec::new()),
+            Err(error) if is_damage(&error) => {
+                let positions = self.last_batches.iter().map(|(position, _)| *position);
+                return Ok(positions.filter(|_| damaged == Damaged::LacksRecords).collect());
+            }
             read => read?,
         };
         let replaced = self.last_batches.iter().filter(|(_, last)| {

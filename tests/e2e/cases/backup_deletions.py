@@ -336,15 +336,37 @@ def the_last_backup_of_a_hidden_topic_stays(cx):
 
 @case(**OWN)
 def the_last_whole_copy_of_a_deleted_topic_stays(cx):
+    keeps_last_whole_copy(cx, lambda: commands.run(cx, "topic", "delete", "orders", "--yes"))
+
+
+@case(**OWN)
+def the_last_whole_copy_of_an_emptied_partition_stays(cx):
+    keeps_last_whole_copy(cx, lambda: delete_before(cx, "orders", 2))
+
+
+def keeps_last_whole_copy(cx, remove_records):
     backups = with_records(cx, store := Directory(cx))
     whole, before = backups("create")["backup"], backups.chunks()
     produce_lines(cx, "orders", "later")
     backups("create")
     [chunk] = set(backups.chunks()) - set(before)
-    commands.run(cx, "topic", "delete", "orders", "--yes")
+    remove_records()
     backups("create")
     equal(backups("delete", "--keep", 2, "--dry-run")["backups"], [whole])
     store.write(chunk, store.read(chunk)[::-1])
     assert f"backup {whole} stays" in backups.run("delete", "--keep", 2, "--yes").error
-    backups("restore", "orders", "--backup", whole)
-    equal([record.value for record in records(cx, "orders")], [b"record"])
+    backups("restore", "orders", "--backup", whole, "--prefix", "old.")
+    equal([record.value for record in records(cx, "old.orders")], [b"record"])
+
+
+@breadth
+@case(**OWN)
+def a_damaged_chunk_in_a_bucket_stands_for_no_earlier_one(cx):
+    """Only the comparison of the two backups reads it."""
+    backups = with_records(cx, store := S3(cx))
+    earlier, before = backups("create")["backup"], backups.chunks()
+    produce_lines(cx, "orders", "later")
+    backups("create")
+    [chunk] = set(backups.chunks()) - set(before)
+    store.write(chunk, store.read(chunk)[::-1])
+    assert f"backup {earlier} stays" in backups.run("delete", "--keep", 1, "--yes").error

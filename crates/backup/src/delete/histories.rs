@@ -9,7 +9,7 @@ use chronik_units::text::{harmless, listed};
 
 use crate::catalogue::hidden_topics;
 use crate::chain::is_damage;
-use crate::divergence::{Ends, diverged, ends_of, remove_logs};
+use crate::divergence::{Damaged, Ends, diverged, ends_of, remove_logs};
 use crate::error::Error;
 use crate::progress::Observer;
 
@@ -72,8 +72,8 @@ fn spare_noted(summaries: &[Summary], expired: &mut BTreeSet<usize>, observer: &
 
 fn warn_of_spared(spared: &Summary, later: &Summary, observer: &dyn Observer) {
     observer.remark(&harmless(&format!(
-        "warning: backup {0} stays, because it has records that backup {1} lacks: the cluster has lost them, or a copy of its \
-         disk has made one of the two. To give them up, run `backup delete {0}`",
+        "warning: backup {0} stays, because it has records that backup {1} lacks: the cluster has lost them, a copy of its \
+         disk has made one of the two, or a chunk is damaged. To give them up, run `backup delete {0}`",
         spared.id, later.id
     )));
 }
@@ -122,7 +122,7 @@ impl Series<'_> {
                 topic.is_compacted() && log.end_offset < end_offset
             });
         }
-        Ok(!diverged(&topics, &[&ends], self.repository).await?.is_empty())
+        Ok(!diverged(&topics, &[&ends], Damaged::LacksRecords, self.repository).await?.is_empty())
     }
 
     /// Spares the newest of the `old` backups that the `later` one with its `topics` does not continue, and goes on with that.
@@ -135,7 +135,7 @@ impl Series<'_> {
         let (mut unproven, mut topics) = (Vec::from_iter(old), Cow::Borrowed(topics));
         loop {
             let ends = Vec::from_iter(unproven.iter().map(|(_, ends)| ends));
-            let found = diverged(&topics, &ends, self.repository).await?;
+            let found = diverged(&topics, &ends, Damaged::LacksRecords, self.repository).await?;
             unproven = found.into_iter().map(|position| unproven[position]).collect();
             let Some(&(spared, _)) = unproven.pop() else { return Ok(()) };
             expired.remove(&spared);

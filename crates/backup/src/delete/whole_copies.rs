@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_tier::backup::{Inventory, Repository, Summary, Topic};
+use chronik_tier::backup::{Inventory, Partition, Repository, Summary};
 use chronik_units::text::{harmless, listed};
 
 use crate::chain::is_damage;
@@ -44,7 +44,9 @@ impl<'a> WholeCopies<'a> {
             }
             let mut is_whole = true;
             for topic in self.repository.manifest(&summary.id).await?.contents.topics {
-                is_whole = is_whole && self.is_whole(&topic).await?;
+                for log in (0..).zip(&topic.partitions) {
+                    is_whole = is_whole && self.is_whole(&topic.id, log).await?;
+                }
             }
             if is_whole {
                 unproven.retain(|series| !summary.series().replaces(series));
@@ -59,16 +61,16 @@ impl<'a> WholeCopies<'a> {
         Ok(())
     }
 
-    /// The same for a single topic, in the last kept backup that has it, and in the `diverged` ones: no later backup has their records.
-    pub(super) async fn spare_topics(
+    /// The same for a single partition, in the last kept backup that has records of it, and in the `diverged` ones: no later backup has their records.
+    pub(super) async fn spare_partitions(
         &mut self,
         diverged: &BTreeSet<usize>,
         expired: &mut BTreeSet<usize>,
     ) -> Result<(), Error> {
         let summaries = self.summaries;
         for job in BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series().job)) {
-            // By the IDs of topics: those in a later kept backup, and those that are damaged there, with that backup.
-            let (mut seen, mut damaged) = (BTreeSet::new(), BTreeMap::<String, &str>::new());
+            // By topic ID and index: the partitions in a later kept backup, and those that are damaged there, with that backup.
+            let (mut seen, mut damaged) = (BTreeSet::new(), BTreeMap::<(String, i32), &str>::new());
             for (index, summary) in summaries.iter().enumerate().rev().filter(|(_, it)| it.series().job == job) {
                 let is_kept = !expired.contains(&index);
                 if !is_kept && damaged.is_empty() {
@@ -78,16 +80,19 @@ impl<'a> WholeCopies<'a> {
                     Err(error) if is_damage(&error) => continue,
                     read => read?.contents.topics,
                 };
-                let mut replaced = BTreeMap::<&str, Vec<&str>>::new();
+                let mut replaced = BTreeMap::<&str, BTreeSet<&str>>::new();
                 for topic in &topics {
-                    let is_last = is_kept && (seen.insert(topic.id.clone()) || diverged.contains(&index));
-                    if !is_last && !damaged.contains_key(&topic.id) {
-                        continue;
-                    }
-                    if !self.is_whole(topic).await? {
-                        damaged.entry(topic.id.clone()).or_insert(&summary.id);
-                    } else if let Some(later) = damaged.remove(&topic.id) {
-                        replaced.entry(later).or_default().push(&topic.name);
+                    for log in (0..).zip(&topic.partitions).filter(|(_, partition)| !partition.chunks.is_empty()) {
+                        let key = (topic.id.clone(), log.0);
+                        let is_last = is_kept && (seen.insert(key.clone()) || diverged.contains(&index));
+                        if !is_last && !damaged.contains_key(&key) {
+                            continue;
+                        }
+                        if !self.is_whole(&topic.id, log).await? {
+                            damaged.entry(key).or_insert(&summary.id);
+                        } else if let Some(later) = damaged.remove(&key) {
+                            replaced.entry(later).or_default().insert(&topic.name);
+                        }
                     }
                 }
                 if let Some((later, names)) = replaced.first_key_value().filter(|_| expired.remove(&index)) {
@@ -95,7 +100,7 @@ impl<'a> WholeCopies<'a> {
                         "warning: backup {} stays, because backup {later} lacks chunks of {} or has damaged ones. Check it with \
                          `backup verify {later}`",
                         summary.id,
-                        listed("topic", names)
+                        listed("topic", &Vec::from_iter(names.iter().copied()))
                     )));
                 }
             }
@@ -104,9 +109,9 @@ impl<'a> WholeCopies<'a> {
     }
 
     /// Reads the chunks only in a directory. An object store keeps checksums itself, and charges for downloads.
-    async fn is_whole(&mut self, topic: &Topic) -> Result<bool, Error> {
-        for (index, chunk) in topic.chunks() {
-            let key = chunk.key(&topic.id, index);
+    async fn is_whole(&mut self, topic_id: &str, (index, partition): (i32, &Partition)) -> Result<bool, Error> {
+        for chunk in &partition.chunks {
+            let key = chunk.key(topic_id, index);
             if self.inventory.get(&key) != Some(&chunk.size_bytes) {
                 return Ok(false);
             }

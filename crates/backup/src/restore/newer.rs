@@ -18,7 +18,7 @@ use super::retention::expires_soon;
 use super::tail::{self, Tail};
 use crate::catalogue::{Catalogue, id_at};
 use crate::chain::Chain;
-use crate::divergence::{Ends, diverged, ends_of, remove_logs};
+use crate::divergence::{Damaged, Ends, diverged, ends_of, remove_logs};
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::point::{LogKey, parse_id};
@@ -309,7 +309,7 @@ pub(super) async fn warn_of_earlier(
         }
     }
     let ends = Vec::from_iter(compared.iter().map(|(_, ends)| ends));
-    let found = Box::pin(diverged(&chosen.contents.topics, &ends, repository)).await;
+    let found = Box::pin(diverged(&chosen.contents.topics, &ends, Damaged::IsSkipped, repository)).await;
     // A note does not tell its topics.
     let noted = compared.iter().position(|(id, _)| Patterns::new(wanted).covers("*") && noted.contains(id));
     match found.map(|found| found.first().copied().into_iter().chain(noted).min()) {
@@ -385,7 +385,7 @@ async fn order_by_records(
         let log = (parse_id(&id), index);
         (log, (partition.end_offset, tail.logs.get(&log).and_then(|log| log.last_batch)))
     }));
-    let found = Box::pin(diverged(&backup.contents.topics, &[&ends], repository)).await?;
+    let found = Box::pin(diverged(&backup.contents.topics, &[&ends], Damaged::IsSkipped, repository)).await?;
     Ok(if found.is_empty() { by_offsets } else { Order::Diverged })
 }
 
