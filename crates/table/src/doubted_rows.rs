@@ -8,7 +8,7 @@ use chronik_client::consumer::Aborted;
 use chronik_client::records::{Batches, Record, RecordStream};
 use chronik_state::ids::Offset;
 use chronik_state::metadata::Topic;
-use chronik_state::table::{DeletionSpan, KeyStamp, Mode, SpanRecords};
+use chronik_state::table::{DeletionSpan, KeyStamp, SpanRecords};
 use chronik_wire::message;
 use chronik_wire::messages::fetch_request::FetchPartition;
 use chronik_wire::messages::fetch_response::PartitionData;
@@ -62,8 +62,7 @@ async fn read(
     let mut state = Some(Reread { index, unread: span.start..span.end, found: SpanRecords::default() });
     while let Some(reread) = state.take().filter(|_| Instant::now() < deadline) {
         if reread.unread.is_empty() {
-            let may_have_gaps = converter.is_compacted || converter.progress.mode != Mode::Debezium;
-            let is_intact = span.is_intact(reread.found, may_have_gaps);
+            let is_intact = span.is_intact(reread.found, converter.is_compacted);
             return Ok((converter, is_intact));
         }
         let wanted = message!(FetchPartition {

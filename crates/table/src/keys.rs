@@ -5,7 +5,7 @@ use std::collections::hash_map::Entry;
 use std::hash::{BuildHasher, RandomState};
 
 use chronik_state::ids::Offset;
-use chronik_state::table::{Borrowed, KeyOrder, KeyStamp, Position, RecentKeys};
+use chronik_state::table::{Borrowed, KeyOrder, KeyStamp, Position, Progress, RecentKeys};
 use chronik_table_rows::{RowPlace, Unchanged};
 use rustc_hash::FxHashMap;
 
@@ -16,6 +16,9 @@ const BAD: u32 = 1 << 31;
 
 /// The memory of the placeholders of one recent record.
 const BORROWED_BYTES: usize = 256;
+const RECENT_BYTES: usize = size_of::<(KeyHash, KeyStamp)>() * 3 / 2;
+/// The records that only a change of the scope would need take at most this part of the memory for keys, which all tables share.
+const ALL_RECENT_SHARE: usize = 64;
 const SAMPLE_BYTES_MAX: usize = 16 << 10;
 
 /// 96 bits of a keyed hash: a producer cannot choose two keys that collide.
@@ -60,13 +63,14 @@ pub(crate) struct FileRows {
 }
 
 impl Keys {
-    pub(crate) fn new(has_lost_recent: bool) -> Keys {
+    /// Takes the progress of the table whose keys are added next.
+    pub(crate) fn new(progress: &Progress) -> Keys {
         Keys {
             hashers: Default::default(),
             shards: vec![FxHashMap::default(); SHARDS],
             doubles: BTreeMap::new(),
-            recent: RecentKeys::new(has_lost_recent),
-            all_recent: None,
+            recent: RecentKeys::new(progress.has_recent_deletions()),
+            all_recent: Some(RecentKeys::new(progress.has_recent_records())),
             borrowed: BTreeMap::new(),
             files: BTreeMap::new(),
             current: 0,
@@ -123,7 +127,13 @@ impl Keys {
 
     /// Compares a record with the recent one of its key.
     pub(crate) fn order(&self, key: &[u8], stamp: KeyStamp) -> KeyOrder {
-        self.recent.order(&self.hash(key), stamp)
+        let hash = self.hash(key);
+        let has_row = || self.recent.last(&hash).is_some_and(|last| self.row(last.partition, key).is_some());
+        match self.recent.order(&hash, stamp) {
+            // The row has filled its placeholders in another key scope, which does not note their sources.
+            KeyOrder::Overtaken if !self.borrowed.contains_key(&hash) && has_row() => KeyOrder::Unknown,
+            order => order,
+        }
     }
 
     pub(crate) fn last_recent(&self, key: &[u8]) -> Option<KeyStamp> {
@@ -176,7 +186,8 @@ impl Keys {
 
     /// Gives up the recent records if the keys would need more memory with them.
     pub(crate) fn limit_recent(&mut self, bytes_max: usize) {
-        if self.all_recent.is_some() && self.memory_bytes() > bytes_max {
+        let all_bytes = self.all_recent.as_ref().map_or(0, RecentKeys::count) * RECENT_BYTES;
+        if all_bytes > 0 && (all_bytes > bytes_max / ALL_RECENT_SHARE || self.memory_bytes() > bytes_max) {
             self.all_recent = Some(RecentKeys::new(true));
         }
         if self.memory_bytes() > bytes_max {
@@ -238,8 +249,7 @@ impl Keys {
         let places: usize = self.shards.iter().map(|shard| shard.capacity() * 8 / 7).sum();
         // The nodes of a tree are two thirds full.
         (places + self.doubles.len() * 3 / 2) * (size_of::<(KeyHash, (i32, Row))>() + 1)
-            + (self.recent.count() + self.all_recent.as_ref().map_or(0, RecentKeys::count)) * 3 / 2
-                * size_of::<(KeyHash, KeyStamp)>()
+            + (self.recent.count() + self.all_recent.as_ref().map_or(0, RecentKeys::count)) * RECENT_BYTES
             + self.borrowed.len() * BORROWED_BYTES
     }
 
@@ -286,7 +296,7 @@ mod tests {
 
     #[test]
     fn a_row_is_identified_by_partition_and_key() {
-        let (mut keys, key) = (Keys::new(false), Some(&b""[..]));
+        let (mut keys, key) = (Keys::new(&Progress::default()), Some(&b""[..]));
         for (position, (partition, key)) in (0..).zip([(0, None), (0, None), (1, key), (0, key)]) {
             assert_eq!(keys.insert(partition, key, position, true), None);
         }
@@ -301,7 +311,7 @@ mod tests {
 
     #[test]
     fn the_rows_of_a_key_in_several_partitions_are_counted_and_found() {
-        let (mut keys, key) = (Keys::new(false), &b"key"[..]);
+        let (mut keys, key) = (Keys::new(&Progress::default()), &b"key"[..]);
         for partition in 0..4 {
             assert_eq!(keys.insert(partition, Some(key), 0, false), None);
             keys.finish_file(partition.to_string(), 1);

@@ -46,8 +46,7 @@ impl OpenTable<'_> {
         }
         let unsupported =
             || Trouble::invalid("another program has added deletes that are no position deletes in Parquet");
-        let (mut keys, mut deletes) =
-            (Keys::new(self.progress.has_recent_records()), self.deletes().await?.ok_or_else(unsupported)?);
+        let (mut keys, mut deletes) = (Keys::new(&self.progress), self.deletes().await?.ok_or_else(unsupported)?);
         for manifest in self.manifests.iter().filter(|manifest| manifest.content == ManifestContent::Data) {
             for file in self.live_entries(manifest).await?.into_iter().map(|entry| entry.file) {
                 let dead = deletes.positions.remove(&file.path).unwrap_or_default();

@@ -7,7 +7,7 @@ from confluent_kafka import TopicPartition
 from harness import backups, commands, transactions
 from harness.context import equal, eventually
 from harness.registry import breadth, case
-from harness.tables import WAIT_S, configure, resume, send, until, until_complete
+from harness.tables import PLACEHOLDER, WAIT_S, body, configure, resume, send, until, until_complete
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 400}
 UPSERT = {"chronik.table": "upsert", "chronik.table.interval.ms": "50"}
@@ -169,3 +169,10 @@ def a_key_that_moves_after_its_tombstone_is_not_stale(cx):
     producer.commit_transaction(WAIT_S)
     until(cx.broker, topic, stale_rows=1)
     equal(until_complete(cx.broker, topic)["stale_rows"], 1)
+
+
+@case(**OWN)
+def a_placeholder_from_another_scope_is_reported_if_an_unread_record_precedes_it(cx):
+    held = HeldRow(cx, UPSERT, now_ms()).send((b"key", body("old"), 0), (b"key", body(PLACEHOLDER), 10))
+    commands.run(cx, "topic", "set", held.topic, "chronik.table.key.scope=topic")
+    equal(held.send((b"first", "again", 20)).stale_rows(3), 1)

@@ -170,6 +170,12 @@ impl Progress {
         self.is_partial && (self.lacks_recent_times || !self.recent_times.is_empty())
     }
 
+    /// The same for those that have deleted a key.
+    pub fn has_recent_deletions(&self) -> bool {
+        let has_deletion = self.recent_times.values().any(|times| times.deletion_ms.is_some());
+        self.is_partial && (self.lacks_recent_times || has_deletion)
+    }
+
     /// Improves an unknown `order`: a record that is later than all recent ones needs none of their keys.
     pub fn settle_order(&self, order: KeyOrder, stamp: KeyStamp) -> KeyOrder {
         let may_be_earlier = || self.has_later(stamp, |times| Some(times.record_ms));

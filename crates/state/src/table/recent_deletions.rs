@@ -36,12 +36,11 @@ pub struct SpanRecords {
 }
 
 impl DeletionSpan {
-    /// Returns whether the log has each deletion of the span. Other offsets `may_be_missing` if only tombstones delete keys, or
-    /// in a compacted log: that loses a deletion with a value, such as a change event, only for a later record of its key.
-    pub fn is_intact(self, found: SpanRecords, may_be_missing: bool) -> bool {
+    /// Returns whether the log has each deletion of the span. Compaction removes a deletion with a value, such as a change
+    /// event, only for a later record of its key.
+    pub fn is_intact(self, found: SpanRecords, is_compacted: bool) -> bool {
         let has_all_offsets = found.offsets == self.end.abs_diff(self.start);
-        self.tombstones
-            .map_or(has_all_offsets, |count| count == found.tombstones && (has_all_offsets || may_be_missing))
+        self.tombstones.map_or(has_all_offsets, |count| count == found.tombstones && (has_all_offsets || is_compacted))
     }
 }
 
