@@ -34,13 +34,15 @@ pub(crate) struct Copied {
     pub(crate) failures: Vec<OperationError>,
     /// The mirrors on which a group lacks its offsets, each with a reason.
     pub(crate) incomplete: BTreeMap<TopicId, String>,
+    /// With [`Occasion::BeforeClosing`]: the groups and partitions with an offset in an open transaction of the source.
+    pub(crate) pending: BTreeMap<TopicId, BTreeSet<(String, i32)>>,
 }
 
 /// The reason for a copy of offsets.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Occasion {
     Round,
-    /// A promotion looks for the groups that would block it. Like its last copy, it waits for the offsets of open transactions.
+    /// A promotion looks for the groups that would block it.
     BeforeClosing,
     /// All offsets are copied, and each group needs one.
     BeforeOpening,
@@ -86,7 +88,7 @@ pub(crate) async fn copy(
     written: &mut Written,
     occasion: Occasion,
 ) -> Result<Copied, OperationError> {
-    let (is_final, is_stable) = (occasion == Occasion::BeforeOpening, occasion != Occasion::Round);
+    let is_final = occasion == Occasion::BeforeOpening;
     let (image, config) = (link.image(), link.config());
     written.mirrors.retain(|id| image.links().mirror(*id).is_some_and(|mirror| !mirror.phase.is_open()));
     let mirrors = || image.mirrors_of(&config.name).filter(|(topic, _)| topics.contains(&topic.id));
@@ -97,7 +99,8 @@ pub(crate) async fn copy(
         return Ok(Copied { remarks, ..Copied::default() });
     }
     let local = link.local.cluster().await?;
-    let theirs = groups::survey(source, Wanted { topic: &|name| source_ids.contains_key(name), is_stable }).await?;
+    let theirs =
+        groups::survey(source, Wanted { topic: &|name| source_ids.contains_key(name), is_stable: is_final }).await?;
     let ours = groups::survey(&local, Wanted { topic: &|name| own_ids.contains_key(name), is_stable: false }).await?;
     let unread = unread_groups(&theirs, is_final && groups::may_hide_groups(source).await?);
     remarks.values_mut().for_each(|remarks| remarks.group_conflicts.extend(unread.clone()));
@@ -148,7 +151,14 @@ pub(crate) async fn copy(
         written.renewed = Some(Instant::now());
     }
     remarks.values_mut().flat_map(|remarks| [&mut remarks.group_conflicts, &mut remarks.notes]).for_each(shorten);
-    Ok(Copied { remarks, failures, incomplete })
+    let mut pending = BTreeMap::<_, BTreeSet<_>>::new();
+    let asked = theirs.groups.iter().filter(|group| occasion == Occasion::BeforeClosing && !group.is_share_group);
+    for (group, topic, partition) in groups::pending_offsets(source, asked.map(|group| group.name.as_str())).await? {
+        if let Some(id) = source_ids.get(topic.as_str()) {
+            pending.entry(*id).or_default().insert((group.to_owned(), partition));
+        }
+    }
+    Ok(Copied { remarks, failures, incomplete, pending })
 }
 
 /// The id of each mirror, by its name in one of the clusters.

@@ -30,8 +30,6 @@ use crate::status::{CopiedAccess, trouble_of};
 use crate::{offsets, sync};
 
 const ROUND_EVERY: Duration = Duration::from_millis(250);
-/// The topics whose sources are closed wait for each request of the checks for an open one.
-const PENDING_OFFSETS_WAIT: Duration = Duration::from_secs(3);
 
 /// The promotions, by their topic and the time at which they began.
 type Promotions = BTreeMap<(TopicId, TimestampMs), Stages>;
@@ -181,7 +179,7 @@ async fn round(
     open(link, &ready).await?;
     if !caught_up.is_empty() {
         // A failure must not hold up the topics whose sources are closed.
-        let found = Box::pin(obstacles_to_closing(link, &source, &caught_up)).await;
+        let found = Box::pin(obstacles_to_closing(link, &source, &caught_up, promotions)).await;
         let found = found.unwrap_or_else(|error| caught_up.keys().map(|id| (*id, printable(&error))).collect());
         for ((id, _), stages) in promotions.iter_mut().filter(|((id, _), _)| caught_up.contains_key(id)) {
             stages.may_close = !found.contains_key(id);
@@ -226,6 +224,7 @@ async fn obstacles_to_closing(
     link: &Link,
     source: &Cluster,
     topics: &BTreeMap<TopicId, SourceTopic>,
+    promotions: &mut Promotions,
 ) -> Result<Obstacles, OperationError> {
     let local = link.local.cluster().await?;
     for (cluster, place) in
@@ -239,8 +238,15 @@ async fn obstacles_to_closing(
     let mut obstacles = shortened(link, source, topics).await?;
     let mut topics = BTreeSet::from_iter(topics.keys().copied());
     copy_settings(link, &mut topics, &mut obstacles).await?;
-    let (mut written, brief) = (link.written.lock().await, source.with_total_timeout(PENDING_OFFSETS_WAIT));
-    obstacles.extend(offsets::copy(link, &brief, &topics, &mut written, Occasion::BeforeClosing).await?.incomplete);
+    let mut written = link.written.lock().await;
+    let mut copied = offsets::copy(link, source, &topics, &mut written, Occasion::BeforeClosing).await?;
+    for ((id, _), stages) in promotions.iter_mut().filter(|((id, _), _)| topics.contains(id)) {
+        if let Some(group) = stages.closing.on_pending_offsets(copied.pending.remove(id).unwrap_or_default()) {
+            let text = format_args!("group `{group}` has offsets in an open transaction at the source; end that there");
+            obstacles.insert(*id, printable(text));
+        }
+    }
+    obstacles.extend(copied.incomplete);
     Ok(obstacles)
 }
 

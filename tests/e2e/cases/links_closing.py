@@ -168,7 +168,7 @@ def pending_offsets_leave_the_source_open(cx):
     writer.begin_transaction()
     writer.send_offsets_to_transaction([TopicPartition(topic, 0, 2)], east.consumer("billing").consumer_group_metadata(), 60)
     west.link("promote", topic, "--no-wait")
-    wait_for_obstacle(west, "the source stays open: cannot read the offsets of group `billing`")
+    wait_for_obstacle(west, "the source stays open: group `billing` has offsets in an open transaction")
     east.write(topic, "third")
     writer.commit_transaction(60)
     west.wait_for_state(topic, "PROMOTED")

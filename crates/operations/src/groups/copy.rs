@@ -128,6 +128,25 @@ pub async fn survey(cluster: &Cluster, wanted: Wanted<'_>) -> Result<Survey, Ope
     Ok(survey)
 }
 
+/// Returns the partitions for which a transaction has an undecided offset of one of these groups, each after its group.
+pub async fn pending_offsets<'a>(
+    cluster: &Cluster,
+    groups: impl Iterator<Item = &'a str>,
+) -> Result<Vec<(&'a str, String, i32)>, OperationError> {
+    let of_group = async |group: &'a str| {
+        let request = message!(OffsetFetchRequest { group_id: group.into(), topics: None, require_stable: true });
+        let response =
+            cluster.ask(To::Coordinator(group), &request, Versions::new(7, 7), |response| response.error_code).await?;
+        check(&format!("read the offsets of group `{group}`"), response.error_code, None)?;
+        let pending = response.topics.iter().flat_map(|topic| {
+            let unstable = topic.partitions.iter().filter(|it| it.error_code == ErrorCode::UnstableOffsetCommit.code());
+            unstable.map(move |found| (group, topic.name.to_string(), found.partition_index))
+        });
+        Ok::<_, OperationError>(Vec::from_iter(pending))
+    };
+    stream::iter(groups).map(&of_group).buffer_unordered(PARALLEL_GROUPS).try_concat().await
+}
+
 /// Returns whether the cluster may have groups that it does not list: the client may describe neither the cluster nor all groups.
 pub async fn may_hide_groups(cluster: &Cluster) -> Result<bool, OperationError> {
     let request = message!(DescribeClusterRequest { include_cluster_authorized_operations: true });

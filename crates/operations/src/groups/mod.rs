@@ -12,4 +12,6 @@ pub mod queue;
 pub mod share;
 mod streams;
 
-pub use copy::{Group, GroupOffset, Members, Survey, Wanted, may_hide_groups, read, read_shares, restore, survey};
+pub use copy::{
+    Group, GroupOffset, Members, Survey, Wanted, may_hide_groups, pending_offsets, read, read_shares, restore, survey,
+};

@@ -4,7 +4,8 @@
 //!   copy keeps up ──▶ source closed ──▶ copy reaches its end ──▶ group offsets copied ──▶ the same ends once more ──▶ open
 //! ```
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Range;
@@ -89,6 +90,8 @@ pub struct Promotion {
 pub struct Closing {
     /// By partition.
     recent: Vec<RecentEnds>,
+    /// The groups and partitions that have had an offset in an open transaction at each look.
+    pending: Option<BTreeSet<(String, PartitionIndex)>>,
 }
 
 /// The last readings of one partition, oldest first.
@@ -133,6 +136,13 @@ impl Promotion {
 }
 
 impl Closing {
+    /// Takes the offsets that transactions have at the source, and returns a group whose transaction has not been seen to end.
+    /// Applications that commit all the time are never all between two transactions, and stop when their input does.
+    pub fn on_pending_offsets(&mut self, mut found: BTreeSet<(String, PartitionIndex)>) -> Option<&str> {
+        found.retain(|offset| self.pending.as_ref().is_none_or(|before| before.contains(offset)));
+        self.pending.insert(found).first().map(|(group, _)| group.as_str())
+    }
+
     /// Takes one reading of all partitions, and returns the reason why the source stays open.
     pub fn on_ends(&mut self, partitions: &[PartitionEnds<'_>], now_ms: TimestampMs) -> Result<(), Obstacle> {
         self.recent.resize_with(partitions.len(), RecentEnds::default);
@@ -220,7 +230,7 @@ impl fmt::Display for Obstacle {
             }
             Obstacle::Backlog(offsets) => write!(
                 f,
-                "{offsets} offsets are not copied yet; if that lasts, stop the producers that are faster than the copy, or look for \
+                "{offsets} offsets are not copied yet; if that lasts, stop the producers that are faster than the copy, raise the link's throttle, or look for \
                  an open transaction or missing replicas at the source"
             ),
             Obstacle::Unchecked(index) => write!(f, "partition {index} is being compared with its source's leader"),

@@ -372,3 +372,12 @@ fn a_cancelled_promotion_reports_its_closed_source_until_that_opens() {
     assert!(!round(&mut controller, "", 900_000));
     assert!(!round(&mut controller, closed, 900_000), "its operator has closed it again");
 }
+
+#[test]
+fn only_offsets_that_are_pending_at_each_look_keep_a_source_open() {
+    let mut closing = Closing::default();
+    for (found, blocking) in [("abc", Some("a")), ("bcd", Some("b")), ("acd", Some("c")), ("abd", None)] {
+        let found = found.chars().map(|group| (group.into(), 0)).collect();
+        assert_eq!(closing.on_pending_offsets(found), blocking);
+    }
+}
