@@ -153,9 +153,10 @@ pub async fn expired(
     spare_sources(&summaries, &mut expired, observer);
     if !expired.is_empty() {
         let mut copies = WholeCopies::load(repository, &summaries, observer).await?;
-        Box::pin(copies.spare_backups(&mut expired)).await?;
+        let damaged = Box::pin(copies.spare_backups(&mut expired)).await?;
         let compared = expired.clone();
-        let histories = Box::pin(histories::spare_diverged(repository, &summaries, &mut expired, observer)).await?;
+        let histories =
+            Box::pin(histories::spare_diverged(repository, &summaries, &damaged, &mut expired, observer)).await?;
         let diverged = &compared - &expired;
         Box::pin(copies.spare_partitions(&diverged, &mut expired)).await?;
         // Only now, because a pin ends, and the backup that proves a loss has to outlast it.

@@ -30,10 +30,11 @@ struct Series<'a> {
 /// The series that have expired backups.
 pub(super) struct Histories<'a>(Vec<(LastBackups, Series<'a>)>);
 
-/// Takes the newest backup of each further history out of the `expired` indexes.
+/// Takes the newest backup of each further history out of the `expired` indexes. The `damaged` ones have a whole replacement.
 pub(super) async fn spare_diverged<'a>(
     repository: &'a Repository,
     summaries: &'a [Summary],
+    damaged: &BTreeSet<usize>,
     expired: &mut BTreeSet<usize>,
     observer: &'a dyn Observer,
 ) -> Result<Histories<'a>, Error> {
@@ -41,7 +42,7 @@ pub(super) async fn spare_diverged<'a>(
     for series in BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series())) {
         let members = (0..summaries.len()).filter(|index| summaries[*index].series().job == series.job).collect();
         let series = Series { repository, summaries, members, is_complete: series.is_complete, observer };
-        compared.push((series.spare(expired).await?, series));
+        compared.push((series.spare(damaged, expired).await?, series));
     }
     spare_noted(summaries, expired, observer);
     Ok(Histories(compared))
@@ -79,7 +80,7 @@ fn warn_of_spared(spared: &Summary, later: &Summary, observer: &dyn Observer) {
 }
 
 impl Series<'_> {
-    async fn spare(&self, expired: &mut BTreeSet<usize>) -> Result<LastBackups, Error> {
+    async fn spare(&self, damaged: &BTreeSet<usize>, expired: &mut BTreeSet<usize>) -> Result<LastBackups, Error> {
         let (mut old, mut last_backups) = (Vec::new(), LastBackups::new());
         let replaces = |index: usize| self.summaries[index].series().is_complete || !self.is_complete;
         let Some(&newest) = self.members.iter().rfind(|index| !expired.contains(index) && replaces(**index)) else {
@@ -93,7 +94,9 @@ impl Series<'_> {
             last_backups.extend(with_records.map(|topic| (topic.id, (topic.name, index))));
         }
         let topics = self.manifest(newest).await?.contents.topics;
-        self.spare_against((newest, &topics), &old, expired).await?;
+        // In a bucket only this comparison can find damage of unchanged size.
+        let meaning = if damaged.contains(&newest) { Damaged::IsSkipped } else { Damaged::LacksRecords };
+        self.spare_against((newest, &topics, meaning), &old, expired).await?;
         // The newest backup proves nothing about compacted or deleted records, so the next one stays as the proof.
         for (index, mut ends) in old {
             remove_logs(&mut ends, &topics, |topic, log, end_offset| {
@@ -122,23 +125,24 @@ impl Series<'_> {
                 topic.is_compacted() && log.end_offset < end_offset
             });
         }
-        Ok(!diverged(&topics, &[&ends], Damaged::LacksRecords, self.repository).await?.is_empty())
+        Ok(!diverged(&topics, &[&ends], Damaged::IsSkipped, self.repository).await?.is_empty())
     }
 
     /// Spares the newest of the `old` backups that the `later` one with its `topics` does not continue, and goes on with that.
     async fn spare_against(
         &self,
-        (mut later, topics): (usize, &[Topic]),
+        (mut later, topics, mut meaning): (usize, &[Topic], Damaged),
         old: &[(usize, Ends)],
         expired: &mut BTreeSet<usize>,
     ) -> Result<(), Error> {
         let (mut unproven, mut topics) = (Vec::from_iter(old), Cow::Borrowed(topics));
         loop {
             let ends = Vec::from_iter(unproven.iter().map(|(_, ends)| ends));
-            let found = diverged(&topics, &ends, Damaged::LacksRecords, self.repository).await?;
+            let found = diverged(&topics, &ends, meaning, self.repository).await?;
             unproven = found.into_iter().map(|position| unproven[position]).collect();
             let Some(&(spared, _)) = unproven.pop() else { return Ok(()) };
             expired.remove(&spared);
+            meaning = Damaged::IsSkipped;
             warn_of_spared(&self.summaries[spared], &self.summaries[later], self.observer);
             (later, topics) = (spared, Cow::Owned(self.manifest(spared).await?.contents.topics));
         }

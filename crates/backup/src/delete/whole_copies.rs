@@ -35,8 +35,9 @@ impl<'a> WholeCopies<'a> {
     }
 
     /// Takes the newest backup that has all its chunks and stands for an expired one out of the `expired` indexes.
-    pub(super) async fn spare_backups(&mut self, expired: &mut BTreeSet<usize>) -> Result<(), Error> {
-        let summaries = self.summaries;
+    /// Returns the damaged ones after it.
+    pub(super) async fn spare_backups(&mut self, expired: &mut BTreeSet<usize>) -> Result<BTreeSet<usize>, Error> {
+        let (summaries, mut damaged) = (self.summaries, BTreeSet::new());
         let mut unproven = BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series()));
         for (index, summary) in summaries.iter().enumerate().rev() {
             if !unproven.iter().any(|series| summary.series().replaces(series)) {
@@ -52,13 +53,14 @@ impl<'a> WholeCopies<'a> {
                 unproven.retain(|series| !summary.series().replaces(series));
                 expired.remove(&index);
             } else {
+                damaged.insert(index);
                 self.observer.remark(&harmless(&format!(
                     "warning: backup {} lacks chunks or has damaged ones, so it replaces no whole one. Check it with `backup verify`",
                     summary.id
                 )));
             }
         }
-        Ok(())
+        Ok(damaged)
     }
 
     /// The same for a single partition, in the last kept backup that has records of it, and in the `diverged` ones: no later backup has their records.
