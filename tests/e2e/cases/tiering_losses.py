@@ -4,6 +4,7 @@ import shutil
 
 from harness import commands, released, transactions
 from harness.context import equal, eventually
+from harness.disks import sizes
 from harness.members import ElasticCluster
 from harness.node_log import wait_for_log
 from harness.registry import breadth, case
@@ -276,14 +277,16 @@ def a_listing_leads_to_an_upload_with_the_aborted_transactions(cx):
 
 @cluster_case
 def a_new_replica_uploads_what_it_has_copied_from_the_store(cx):
-    _, topic = replicated(cx, store := S3(cx), 5, [1])
+    cluster, topic = replicated(cx, store := S3(cx), 5, [1])
     topic.alter(KEEPS_NOTHING)
     topic.until_tiered()
     topic.alter(KEEPS_ALL)
     first, later = object_with(store, 50), object_with(store, 350)
     held = store.fail("slow", methods=("GET",), path=later, delay_s=20)
     commands.run(cx, "cluster", "move", "-t", topic.name, "-p", 0, "--to", 2, "--no-wait")
-    eventually(lambda: held.hits, "the new replica has copied the first segments", timeout_s=60)
+    eventually(lambda: held.hits, "the new replica asks for a later segment", timeout_s=60)
+    # It reads ahead, so that request can overtake the one for the first segment.
+    eventually(lambda: sizes(cluster[2], topic.name)["data"].get(0, 0) >= SEGMENT * len(value(0)), "it has copied the first segment", timeout_s=60)
     for key in first, index_of(first), later, index_of(later):
         store.delete(key)
     store.heal()

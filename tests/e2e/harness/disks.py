@@ -34,15 +34,20 @@ def give(node, *names):
 
 
 def layout(node, topic):
-    """Asks with DescribeLogDirs v1. Returns the topic's partitions by the name of their directory, `None` if it is offline."""
+    """Returns the topic's partitions by the name of their directory, `None` if it is offline."""
+    return {name: None if found is None else sorted(found) for name, found in sizes(node, topic).items()}
+
+
+def sizes(node, topic):
+    """The same with the bytes of each partition, by DescribeLogDirs v1."""
     with wire.Connection(node.port) as connection:
         answer = wire.Reader(connection.request(DESCRIBE_LOG_DIRS, 1, struct.pack(">i", -1)))
     answer.int32()
 
     def directory():
         error, path = answer.int16(), answer.string()
-        topics = dict(answer.array(lambda: (answer.string(), answer.array(lambda: (answer.int32(), answer.bytes(17))[0]))))
-        return Path(path).name, None if error else sorted(topics.get(topic, []))
+        topics = dict(answer.array(lambda: (answer.string(), answer.array(lambda: struct.unpack(">iq9x", answer.bytes(21))))))
+        return Path(path).name, None if error else dict(topics.get(topic, []))
 
     return dict(answer.array(directory))
 
