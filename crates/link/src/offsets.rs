@@ -56,6 +56,7 @@ struct Sides {
     here: GroupOffsets,
     /// In this cluster.
     members: Option<Members>,
+    has_members_at_source: bool,
 }
 
 /// Returns the state of the mirror partitions, from their leaders.
@@ -116,6 +117,11 @@ pub(crate) async fn copy(
     for (name, sides) in groups.iter().filter(|(name, _)| !theirs.denied.contains_key(**name)) {
         let known = written.offsets.get(*name);
         let mut offsets = decide(name, sides, written, &view, &mut remarks);
+        for topic in left_readers(sides, &view).into_iter().filter(|_| is_final) {
+            remarks.entry(topic).or_default().notes.push(printable(format_args!(
+                "group `{name}` has members and unread records at the source. Stop them: here it repeats what they read from now on"
+            )));
+        }
         let checked = if is_final { check_settled(sides, &view) } else { Ok(()) };
         if let Err(error) = checked.and_then(|()| check_members(name, sides)) {
             incomplete.extend(sides.source.keys().map(|log| (log.topic, printable(&error))));
@@ -176,6 +182,7 @@ fn join<'a>(
     for group in &theirs.groups {
         let sides = groups.entry(&group.name).or_default();
         (sides.source, sides.is_share_group) = (by_log(group, source_ids), group.is_share_group);
+        sides.has_members_at_source = theirs.members.get(&group.name) == Some(&Members::Present);
     }
     for group in &ours.groups {
         let sides = groups.entry(&group.name).or_default();
@@ -216,6 +223,14 @@ fn check_settled(sides: &Sides, view: &BTreeMap<LogId, PartitionState>) -> Resul
         return Err(OperationError::NotYet(format!("partition {} has no leader here with all records", log.partition)));
     }
     Ok(())
+}
+
+/// Returns the topics in which the members of a group at the source can still commit offsets, which no later round copies.
+fn left_readers(sides: &Sides, view: &BTreeMap<LogId, PartitionState>) -> BTreeSet<TopicId> {
+    let is_behind = |log: &LogId, offset: i64| view.get(log).is_some_and(|state| offset < state.high_watermark);
+    let behind =
+        sides.source.iter().filter(|(log, (offset, _))| sides.has_members_at_source && is_behind(log, *offset));
+    behind.map(|(log, _)| log.topic).collect()
 }
 
 /// Checks that a promotion leaves the group with an offset for each partition that it has read at the source.

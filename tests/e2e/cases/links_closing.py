@@ -187,3 +187,19 @@ def the_wait_for_a_throttle_is_no_silence_of_the_source(cx):
 
     row = eventually(after_long_silence, "the link waits after its first batch", 90)
     equal((row["name"], row["state"]), (topic, "COPYING"))
+
+
+@case(**OWN)
+def a_promotion_names_the_groups_that_go_on_at_the_source(cx):
+    east, west = linked(cx)
+    east.write(topic := east.topic(), "first", "second")
+    members = []
+    for group, offset in ("behind", 1), ("done", 2), ("stopped", 1):
+        commit(east, group, topic, offset)
+    for group in "behind", "done":
+        members.append(member := east.consumer(group))
+        member.subscribe([topic])
+        eventually(lambda member=member: member.poll(0.1) is None and member.assignment(), f"group {group} has a member", 60)
+    wait_until_equal(east, west, topic)
+    said = " ".join(west.link("promote", topic).error.split())
+    equal([f"`{group}` has members and unread" in said for group in ("behind", "done", "stopped")], [True, False, False], said)
