@@ -367,7 +367,8 @@ impl Converter {
             moving_key.map(|key| (keys.last_recent(key), keys.take_borrowed(key))).unwrap_or_default();
         let (mut is_ambiguous, mut has_moved_on) = (false, false);
         if let Some(key) = key.filter(|_| order.is_some() && !has_one_row) {
-            has_moved_on = keys.note_in_partition(key, KeyStamp { has_placeholder: !unchanged.is_empty(), ..stamp });
+            let later = keys.note_in_partition(key, KeyStamp { has_placeholder: !unchanged.is_empty(), ..stamp });
+            has_moved_on = later.is_some_and(|later| !self.progress.moves_against_growth(stamp, later));
             self.progress.note_recent(stamp, false);
         }
         match key.zip(order) {

@@ -144,12 +144,12 @@ impl Keys {
         self.recent.note(self.hash(key), stamp);
     }
 
-    /// Notes any record of a table without the key scope `topic`. Returns whether the key has a later one in another partition.
-    pub(crate) fn note_in_partition(&mut self, key: &[u8], stamp: KeyStamp) -> bool {
+    /// Notes any record of a table without the key scope `topic`. Returns a later one of its key in another partition.
+    pub(crate) fn note_in_partition(&mut self, key: &[u8], stamp: KeyStamp) -> Option<KeyStamp> {
         let hash = self.hash(key);
         let all = self.all_recent.get_or_insert_with(|| self.recent.clone());
         all.note(hash, stamp);
-        all.last(&hash).is_some_and(|last| last.partition != stamp.partition && last.timestamp_ms > stamp.timestamp_ms)
+        all.last(&hash).filter(|last| last.partition != stamp.partition && last.timestamp_ms > stamp.timestamp_ms)
     }
 
     /// Precedes each record in the key scope `topic`.

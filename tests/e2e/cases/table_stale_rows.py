@@ -4,6 +4,7 @@ import json
 import time
 
 from confluent_kafka import TopicPartition
+from confluent_kafka.admin import NewPartitions
 from harness import backups, commands, transactions
 from harness.context import equal, eventually
 from harness.registry import breadth, case
@@ -169,6 +170,23 @@ def a_key_that_moves_after_its_tombstone_is_not_stale(cx):
     producer.commit_transaction(WAIT_S)
     until(cx.broker, topic, stale_rows=1)
     equal(until_complete(cx.broker, topic)["stale_rows"], 1)
+
+
+@case(**OWN)
+def a_tombstone_in_an_added_partition_leaves_a_stale_row_whatever_its_clock_says(cx):
+    topic, time_ms, producer = cx.topic(1, UPSERT), now_ms(), transactions.producer(cx)
+    send(cx, topic, [(b"first", "value")])
+    until(cx.broker, topic, rows=1)
+    cx.admin().create_partitions([NewPartitions(topic, 2)])[topic].result(WAIT_S)
+    cx.wait_for_topic(topic, 2)
+    commands.run(cx, "topic", "set", topic, "chronik.table.key.scope=auto")
+    producer.begin_transaction()
+    producer.produce(topic, None, b"key", 1, timestamp=time_ms)
+    equal(producer.flush(WAIT_S), 0)
+    send(cx, topic, [(b"key", "value")], partition=0, timestamp=time_ms + 10)
+    until(cx.broker, topic, rows=2)
+    producer.commit_transaction(WAIT_S)
+    until(cx.broker, topic, stale_rows=1)
 
 
 @case(**OWN)

@@ -94,14 +94,12 @@ impl Progress {
     /// by which the key has left an added partition for a lower one: the clocks may disagree, and then also for all other keys.
     pub fn guess_move(&mut self, last: KeyStamp, stamp: KeyStamp) {
         let (earlier, later) = if last.follows(stamp) { (stamp, last) } else { (last, stamp) };
-        let rows = match self.first_added_partition() {
-            Some(added) if later.partition < earlier.partition && earlier.partition >= added => u64::MAX,
-            _ if last.partition != stamp.partition
-                && (self.is_first_copy || last.timestamp_ms == stamp.timestamp_ms) =>
-            {
-                1
-            }
-            _ => return,
+        let rows = if self.moves_against_growth(earlier, later) {
+            u64::MAX
+        } else if last.partition != stamp.partition && (self.is_first_copy || last.timestamp_ms == stamp.timestamp_ms) {
+            1
+        } else {
+            return;
         };
         let open_rows = if self.has_guessed_order { self.guessed_rows } else { 0 };
         (self.has_guessed_order, self.guessed_rows) = (true, open_rows.saturating_add(rows));

@@ -157,6 +157,12 @@ impl Progress {
         (self.complete_ms.saturating_sub(noted_ms) < KEYS_MOVE_MS).then_some(partition)
     }
 
+    /// Returns whether the timestamps of two records move their key from an added partition to a lower one, as a slow clock would.
+    pub fn moves_against_growth(&self, earlier: KeyStamp, later: KeyStamp) -> bool {
+        later.partition < earlier.partition
+            && self.first_added_partition().is_some_and(|added| earlier.partition >= added)
+    }
+
     /// Notes the time of a record that has changed an upsert table with several partitions.
     pub fn note_recent(&mut self, stamp: KeyStamp, is_deletion: bool) {
         let first = RecentTimes { record_ms: stamp.timestamp_ms, deletion_ms: None };
