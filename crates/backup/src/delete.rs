@@ -12,10 +12,11 @@ use crate::chain::Chain;
 use crate::error::Error;
 use crate::lease::with_lease;
 use crate::progress::Observer;
-use pins::Pins;
+use pins::{Clock, Pins};
 use whole_copies::WholeCopies;
 
 mod histories;
+mod other_backups;
 mod pins;
 mod whole_copies;
 
@@ -37,7 +38,7 @@ struct Retention {
 /// Deletes those of the bases that no restore has pinned, under a lease on the store, and returns the deleted chunks.
 pub(crate) async fn run(repository: &Repository, ids: &[String], observer: &dyn Observer) -> Result<Inventory, Error> {
     let deletion = async {
-        let pins = Pins::load(repository).await?;
+        let pins = Pins::load(repository, Clock::Store).await?;
         let ids = Vec::from_iter(ids.iter().filter(|id| !pins.spares(id, observer)).cloned());
         remove(repository, &ids, &pins).await
     };
@@ -49,9 +50,9 @@ impl Choice {
     /// or a restore has begun.
     pub async fn delete(&mut self, repository: &Repository, observer: &dyn Observer) -> Result<Inventory, Error> {
         let deletion = async {
-            let pins = self.narrow(repository, observer).await?;
+            let pins = self.narrow(repository, Clock::Store, observer).await?;
             check_base(repository).await?;
-            remove(repository, &self.ids, &pins).await
+            other_backups::name_damaged(repository, remove(repository, &self.ids, &pins).await).await
         };
         with_lease(repository, Purpose::Delete, Box::pin(deletion), observer).await
     }
@@ -62,13 +63,14 @@ impl Choice {
         repository: &Repository,
         observer: &dyn Observer,
     ) -> Result<(Inventory, usize), Error> {
-        let pins = self.narrow(repository, observer).await?;
+        let pins = self.narrow(repository, Clock::Local, observer).await?;
         check_base(repository).await?;
-        Ok((repository.unused_without(&self.ids).await?, pins.of(&self.ids).count()))
+        let unused = repository.unused_without(&self.ids).await.map_err(Error::from);
+        Ok((other_backups::name_damaged(repository, unused).await?, pins.of(&self.ids).count()))
     }
 
-    async fn narrow(&mut self, repository: &Repository, observer: &dyn Observer) -> Result<Pins, Error> {
-        let pins = Pins::load(repository).await?;
+    async fn narrow(&mut self, repository: &Repository, clock: Clock, observer: &dyn Observer) -> Result<Pins, Error> {
+        let pins = Pins::load(repository, clock).await?;
         let Some(Retention { keep, before_ms, kept }) = &self.retention else { return Ok(pins) };
         self.ids.retain(|id| !pins.spares(id, observer));
         let present = BTreeSet::from_iter(repository.ids().await?);
@@ -123,7 +125,8 @@ pub async fn named(repository: &Repository, wanted: &[String], observer: &dyn Ob
             return Err(Error::Journal { what: format!("the journal needs backup {id} as a base"), fix });
         }
     }
-    Pins::load(repository).await?.warn_of(wanted, observer);
+    Pins::load(repository, Clock::Local).await?.warn_of(wanted, observer);
+    other_backups::warn_of_last(repository, &ids, wanted, observer).await?;
     Ok(Choice { ids: wanted.to_vec(), retention: None })
 }
 
@@ -160,7 +163,7 @@ pub async fn expired(
         let diverged = &compared - &expired;
         Box::pin(copies.spare_partitions(&diverged, &mut expired)).await?;
         // Only now, because a pin ends, and the backup that proves a loss has to outlast it.
-        let pins = Pins::load(repository).await?;
+        let pins = Pins::load(repository, Clock::Local).await?;
         expired.retain(|index| !pins.spares(&summaries[*index].id, observer));
         let count = expired.len();
         Box::pin(histories.check_last_backups(&mut expired)).await?;

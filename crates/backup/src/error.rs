@@ -22,6 +22,9 @@ pub enum Error {
     /// A backup cannot be chosen while another one is unreadable.
     #[error(transparent)]
     UnreadableSummary(BackupError),
+    /// A deletion cannot tell which chunks the backups with these IDs need.
+    #[error("{cause}")]
+    DamagedManifests { cause: BackupError, ids: Vec<String> },
     /// `which` is empty, or describes the wanted backup.
     #[error("{}", format!("{url} has no backup {which}").trim_end())]
     NoBackup { url: String, which: String },

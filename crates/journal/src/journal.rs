@@ -170,6 +170,7 @@ impl Journal {
             damage: state.damage,
             dispute: state.dispute,
             expiry_refusal: state.expiry_refusal,
+            expiry_hold: state.expiry_hold,
             point_ms: state.point_ms,
             newest_ms: state.newest_ms,
             oldest_ms: state.oldest_ms,

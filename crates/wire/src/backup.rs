@@ -240,6 +240,9 @@ pub struct JournalStatus {
     /// A former URL, and the reason why the journal there does not name the present one. Absent before version 0.20.5.
     #[prost(string, optional, tag = "32")]
     pub former_failure: Option<String>,
+    /// The pin for which the last expiry has kept points. Absent up to version 0.20.5.
+    #[prost(string, optional, tag = "33")]
+    pub expiry_hold: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]

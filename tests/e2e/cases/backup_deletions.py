@@ -2,6 +2,7 @@
 
 import os
 import pty
+import re
 import shutil
 import signal
 import subprocess
@@ -370,3 +371,41 @@ def a_damaged_chunk_in_a_bucket_stands_for_no_earlier_one(cx):
     [chunk] = set(backups.chunks()) - set(before)
     store.write(chunk, store.read(chunk)[::-1])
     assert f"backup {earlier} stays" in backups.run("delete", "--keep", 1, "--yes").error
+
+
+@case(**OWN)
+def a_deletion_by_id_names_the_topics_of_no_other_backup(cx):
+    backups = with_records(cx, Directory(cx))
+    produce_lines(cx, cx.topic(name="gone"), "record")
+    first, second = (backups("create")["backup"] for _ in range(2))
+    commands.run(cx, "topic", "delete", "gone", "--yes")
+    backups("create")
+    assert "no other backup" not in backups.run("delete", second, "--dry-run").error
+    assert "no other backup has the records of topic `gone`" in " ".join(backups.run("delete", first, second, "--dry-run").error.split())
+
+
+@case(**OWN)
+def a_deletion_names_all_damaged_manifests(cx):
+    backups = with_records(cx, store := Directory(cx))
+    *damaged, _ = (backups("create")["backup"] for _ in range(3))
+    for backup in damaged:
+        store.write(key := f"{MANIFESTS}{backup}.manifest", store.read(key)[:-9])
+    for arguments in ("--yes",), ("--dry-run",):
+        assert f"backup delete {' '.join(damaged)}" in " ".join(backups.run("delete", damaged[0], *arguments, code=1).error.split())
+    equal(backups("delete", *damaged, "--yes")["backups"], damaged)
+
+
+@case(**OWN)
+def a_pin_ends_by_the_clock_of_the_store(cx):
+    class LateClock(Proxy):
+        def respond(self, status, body, headers=()):
+            # The calendar repeats after 28 years.
+            def late(text):
+                return re.sub(r"(?<=<LastModified>)\d{4}|\d{4}(?= [\d:]{8} GMT)", lambda year: str(int(year[0]) - 28), text)
+
+            super().respond(status, late(body.decode("latin-1")).encode("latin-1"), [(name, late(str(value))) for name, value in headers])
+
+    backups = with_records(cx, store := S3(cx, LateClock))
+    old, _ = (backups("create")["backup"] for _ in range(2))
+    store.write(f"{LEASES}restore.{old}.{'0' * 32}", b"")
+    equal(backups("delete", "--keep", 1, "--yes")["backups"], [])

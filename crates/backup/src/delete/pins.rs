@@ -2,12 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use chronik_tier::backup::{PIN_DURATION, Pin, Repository};
+use chronik_tier::backup::{BACKUP_PIN_MS, Pin, PinListing, Pinned, Repository};
 use chronik_units::text::harmless;
 use chronik_units::time::{now_ms, rfc3339};
 
 use crate::error::Error;
 use crate::progress::Observer;
+
+/// The clock by which pins expire.
+#[derive(Clone, Copy)]
+pub(super) enum Clock {
+    Local,
+    /// Only the holder of a lease knows its time. Each deletion goes by it, because a local clock may be ahead.
+    Store,
+}
 
 pub(super) struct Pins {
     all: Vec<Pin>,
@@ -16,13 +24,19 @@ pub(super) struct Pins {
 }
 
 impl Pins {
-    pub(super) async fn load(repository: &Repository) -> Result<Pins, Error> {
-        let (mut found, mut valid) = (Pin::list(&repository.store).await?, BTreeMap::<_, Vec<_>>::new());
-        found.sort_by_key(|(_, time_ms)| *time_ms);
-        for (pin, time_ms) in found.iter().filter(|(_, time_ms)| now_ms() < end_ms(*time_ms)) {
-            valid.entry(pin.backup_id.clone()).or_default().push(*time_ms);
+    pub(super) async fn load(repository: &Repository, clock: Clock) -> Result<Pins, Error> {
+        let (PinListing { pins, store_ms }, mut valid) =
+            (Pin::list(&repository.store).await?, BTreeMap::<_, Vec<_>>::new());
+        let time_ms = match clock {
+            Clock::Local => now_ms(),
+            Clock::Store => store_ms,
+        };
+        for (pin, written_ms) in pins.iter().filter(|(pin, written_ms)| time_ms < pin.end_ms(*written_ms)) {
+            if let Pinned::Backup(id) = &pin.source {
+                valid.entry(id.clone()).or_default().push(*written_ms);
+            }
         }
-        Ok(Pins { all: found.into_iter().map(|(pin, _)| pin).collect(), valid })
+        Ok(Pins { all: pins.into_iter().map(|(pin, _)| pin).collect(), valid })
     }
 
     /// Returns whether a restore needs the backup, and says so.
@@ -47,19 +61,19 @@ impl Pins {
 
     /// Returns the pins of these backups, also the expired ones.
     pub(super) fn of(&self, ids: &[String]) -> impl Iterator<Item = &Pin> {
-        self.all.iter().filter(|pin| ids.contains(&pin.backup_id))
+        self.all.iter().filter(|pin| matches!(&pin.source, Pinned::Backup(id) if ids.contains(id)))
     }
 }
 
 /// Returns the time until which a restore that was seen at `time_ms` keeps its backups.
 pub(super) fn end_ms(time_ms: i64) -> i64 {
-    time_ms.saturating_add(PIN_DURATION.as_millis() as i64)
+    time_ms.saturating_add(BACKUP_PIN_MS)
 }
 
 fn describe(times_ms: &[i64]) -> String {
     let times = Vec::from_iter(times_ms.iter().copied().map(rfc3339)).join(", ");
     match times_ms.len() {
-        1 => format!("the restore that began at {times} has not ended"),
-        count => format!("the {count} restores that began at {times} have not ended"),
+        1 => format!("the restore that ran at {times} has not ended"),
+        count => format!("the {count} restores that ran at {times} have not ended"),
     }
 }

@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::context::Context;
+use super::pinned_points::PinnedPoints;
 use crate::catalogue::Catalogue;
 use crate::create::{self, Outcome};
 use crate::dispute;
@@ -196,6 +197,9 @@ pub(super) async fn find_expiry(context: &Context<'_>, mut head: Head) -> Result
         Err(Error::BrokenJournal { .. }) => None,
         found => found?,
     };
+    let hold = PinnedPoints::load(repository).await?.hold_of_expiry(&head, oldest_point.as_ref());
+    let oldest_point = oldest_point.filter(|_| hold.is_none());
+    context.monitor.state.send_modify(|state| state.expiry_hold = hold);
     oldest_point.iter().for_each(|oldest| head.expire(oldest));
     let mut bases = Catalogue::load(repository).await?.summaries;
     bases.retain(|base| head.owns_base(base.journal_id));
@@ -226,6 +230,12 @@ async fn oldest_point(context: &Context<'_>, head: &Head) -> Result<Option<Head>
 
 /// A bucket with a retention policy refuses deletions for a while. That costs space, and endangers no point.
 pub(super) async fn expire(context: &Context<'_>, head: &Head, ids: &[String]) -> Result<(), Error> {
+    let pins = PinnedPoints::load(context.repository).await?;
+    if let Some(hold) = pins.hold_of_deletion(head) {
+        context.monitor.state.send_modify(|state| state.expiry_hold = Some(hold));
+        return Ok(());
+    }
+    pins.remove_expired(context.repository).await;
     let entries = match head.expired_number {
         0 => Ok(()),
         _ => context.chain.journal.delete_expired(head).await.map_err(Error::from),

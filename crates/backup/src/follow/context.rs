@@ -65,6 +65,8 @@ pub struct State {
     pub base_failure: Option<String>,
     /// The store's refusal to delete expired objects.
     pub expiry_refusal: Option<String>,
+    /// The pin for which the last expiry has kept points.
+    pub expiry_hold: Option<String>,
     /// The time at which the chain of the newest point was last found intact.
     pub checked_ms: Option<i64>,
     /// The reason why it cannot be read.

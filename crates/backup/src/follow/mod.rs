@@ -15,6 +15,7 @@ mod log_copy;
 mod notes;
 mod origin;
 mod parts;
+mod pinned_points;
 mod round;
 
 use std::convert::Infallible;

@@ -49,7 +49,7 @@ use std::time::Duration;
 use chronik_client::Cluster;
 use chronik_operations::configs::{BROKER, TEAM};
 use chronik_state::backup::exposure::AclMode;
-use chronik_tier::backup::{Contents, Manifest, Repository, Settings, Topic};
+use chronik_tier::backup::{Contents, Manifest, Pinned, Repository, Settings, Topic};
 use chronik_units::text::harmless;
 use chronik_units::time::rfc3339;
 
@@ -75,8 +75,8 @@ pub struct Restored {
     pub manifest: Manifest,
     /// The sizes of the journal's parts that follow its chunks.
     pub part_bytes: Vec<u64>,
-    /// The number of backups that the restore pins in the store.
-    pub pin_count: usize,
+    /// The sources that the restore pins in the store.
+    pub pinned: Vec<Pinned>,
 }
 
 /// Restores a backup or a point of the journal. It writes only pins to the store, and a dry run writes nothing at all.
@@ -193,20 +193,24 @@ pub async fn run(
     let copies = wider.or(checked)?;
     let busy_groups = Box::pin(groups::check(cluster, &contents.groups, options, observer)).await?;
     foreign_ids.announce(observer);
-    // A journal expires its points itself, and the restore at the start of a node promises to write nothing to the store.
-    let is_pinned = tail.adoption_number.is_none() && options.automatic_number.is_none();
-    let pinned = Vec::from_iter([summary.id.clone()].into_iter().chain(consulted).filter(|_| is_pinned));
+    let pinned = match tail.adoption_number {
+        // The restore at the start of a node promises to write nothing to the store.
+        _ if options.automatic_number.is_some() => Vec::new(),
+        None => Vec::from_iter([summary.id.clone()].into_iter().chain(consulted).map(Pinned::Backup)),
+        // The writer sees the point in the labels of its cluster's topics.
+        Some(_) if maker == maker::Maker::ThisCluster => Vec::new(),
+        Some(_) => vec![Pinned::Point(tail.number)],
+    };
     if options.transfer.dry_run {
         summary.lacks.extend(busy_groups);
-        return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes, pin_count: pinned.len() });
+        return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes, pinned });
     }
     let journal = tail
         .adoption_number
         .map(|_| format!(", and the journal up to {}", rfc3339(summary.point_ms)))
         .unwrap_or_default();
     observer.remark(&harmless(&format!("restoring backup {} of cluster {}{journal}", summary.id, summary.cluster_id)));
-    let work = async {
-        let pins = Box::pin(pins::Pins::write((&pinned, &contents.topics), cluster, repository, observer)).await?;
+    let copy = async {
         restore_parts(cluster, &contents, &[Part::Settings, Part::Acls, Part::Users], observer).await?;
         topics::create(cluster, &missing).await?;
         let created = topics::prepare(cluster, &contents.topics).await?;
@@ -254,7 +258,12 @@ pub async fn run(
         observer.before_opening(&summary.lacks).await;
         // Denials come last, because they may apply to the user of the restore.
         lacks.extend(Box::pin(readers::deny_and_open(cluster, &copies, &contents.topics, observer)).await?);
-        Ok((lacks, pins))
+        Ok(lacks)
+    };
+    let copy = Box::pin(copy);
+    let work = async {
+        let pins = Box::pin(pins::OwnPins::write((&pinned, &contents.topics), cluster, repository, observer)).await?;
+        Ok((pins.renewed_during(repository, copy).await?, pins))
     };
     let (lacks, pins) = until_interrupted(Box::pin(work), observer).await.inspect_err(|error| {
         if matches!(error, Error::OpenedMeanwhile(_)) {
@@ -270,7 +279,7 @@ pub async fn run(
     })?;
     Box::pin(pins.remove(repository, observer)).await;
     summary.lacks.extend(lacks);
-    Ok(Restored { manifest: Manifest { summary, contents }, part_bytes, pin_count: pinned.len() })
+    Ok(Restored { manifest: Manifest { summary, contents }, part_bytes, pinned })
 }
 
 /// Returns the settings of a backup that could refuse its restore, or its other settings.

@@ -30,8 +30,14 @@ impl From<Error> for Failure {
             Error::UnreadableSummary(_) => unreadable_backup(
                 Exit::Failed,
                 &what,
-                "name the backup by its ID, or first delete the unreadable one by its ID",
+                "name the backup by its ID, or first delete the unreadable ones that `backup list` names",
             ),
+            Error::DamagedManifests { ids, .. } => {
+                let ids = escaped(&ids.join(" "));
+                let fix =
+                    format!("put a good copy back, or give up all damaged backups: chronik-server backup delete {ids}");
+                unreadable_backup(Exit::Failed, &what, &fix)
+            }
             Error::NoBackup { .. } => {
                 unreadable_backup(Exit::NotFound, &what, "list the backups: chronik-server backup list")
             }

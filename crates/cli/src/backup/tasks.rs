@@ -9,7 +9,7 @@ use chronik_backup::{CreateOptions, catalogue, create, delete, restore, verify};
 use chronik_client::Cluster;
 use chronik_config::Place;
 use chronik_tier::Operation;
-use chronik_tier::backup::{Manifest, Repository};
+use chronik_tier::backup::{Manifest, Pinned, Repository};
 use chronik_units::time::rfc3339;
 
 use super::arguments::{CreateArguments, DeleteArguments, RestoreArguments, VerifyArguments};
@@ -59,7 +59,7 @@ pub(super) async fn restore(
     repository: &Repository,
 ) -> Result<Exit, Failure> {
     let options = arguments.options();
-    let Restored { manifest: Manifest { summary, contents }, part_bytes, pin_count } =
+    let Restored { manifest: Manifest { summary, contents }, part_bytes, pinned } =
         restore::run(&options, cluster, repository, &Terminal).await?;
     let report = if arguments.transfer.dry_run {
         let chunks = contents.topics.iter().flat_map(|topic| topic.chunks());
@@ -67,11 +67,12 @@ pub(super) async fn restore(
             .map(|(_, chunk)| chunk.size_bytes)
             .chain(part_bytes)
             .fold((0, 0), |sum, bytes| (sum.0 + 1, sum.1 + bytes));
-        let pins = pin_count as u64;
+        let pins = pinned.len() as u64;
+        let backups = pinned.iter().filter(|source| matches!(source, Pinned::Backup(_))).count() as u64;
         let of_pins = [
             (Operation::Put, pins),
-            (Operation::List, pins.min(1)),
-            (Operation::Head, pins),
+            (Operation::List, backups.min(1)),
+            (Operation::Head, backups),
             (Operation::Delete, pins),
         ];
         let report = Report::new("would be restored").planning(Operation::Get, requests, bytes);

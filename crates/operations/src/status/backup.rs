@@ -126,7 +126,7 @@ fn is_stopped(status: &JournalStatus) -> bool {
     status.is_stopped || status.writing_ms.is_none()
 }
 
-fn chain_troubles(status: &JournalStatus) -> [Option<Trouble>; 5] {
+fn chain_troubles(status: &JournalStatus) -> [Option<Trouble>; 6] {
     let trouble = |severity, code, what: &str, why: &Option<String>, fix| {
         why.as_ref().map(|why| (severity, code, format!("{what}: {why}"), fix))
     };
@@ -160,6 +160,13 @@ fn chain_troubles(status: &JournalStatus) -> [Option<Trouble>; 5] {
             "the store keeps expired objects of the backup",
             &status.expiry_refusal,
             "allow deletions, or raise `backup.keep` above the retention policy of the bucket",
+        ),
+        trouble(
+            Severity::Note,
+            "BACKUP_NOT_EXPIRED",
+            "the last expiry has kept old points of the backup",
+            &status.expiry_hold,
+            "complete that restore, or delete that object if the restore is given up. The points expire after the next base",
         ),
         trouble(
             Severity::Note,

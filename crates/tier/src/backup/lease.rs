@@ -11,7 +11,7 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::BackupError;
-use crate::{ErrorKind, Store, StoreError};
+use crate::{ErrorKind, Object, Store, StoreError};
 
 pub(super) const LEASES: &str = "backups/leases";
 /// Follows the key of a lease that could not be deleted.
@@ -54,15 +54,8 @@ impl<'a> Lease<'a> {
     /// the time of the store.
     pub async fn of_deletions(store: &Store) -> Result<BTreeSet<String>, StoreError> {
         let (objects, prefix) = (store.list(LEASES).await?, prefix_of(Purpose::Delete));
-        let now_ms = objects.iter().map(|object| object.modified_ms).max().unwrap_or(0);
-        let ended: BTreeSet<_> = objects.iter().filter_map(|object| object.key.strip_suffix(ENDED)).collect();
-        let valid = objects.iter().filter(|object| {
-            object.key.starts_with(&prefix)
-                && is_lease(&object.key)
-                && !ended.contains(&*object.key)
-                && now_ms - object.modified_ms <= LEASE_DURATION.as_millis() as i64
-        });
-        Ok(valid.map(|object| object.key.clone()).collect())
+        let valid = valid_keys(&objects, store_time_ms(&objects));
+        Ok(valid.filter(|key| key.starts_with(&prefix)).cloned().collect())
     }
 
     /// Renews the lease. Returns only when half of its duration has passed without a renewal: the command must stop then.
@@ -104,19 +97,32 @@ impl<'a> Lease<'a> {
 
     async fn check_others(&self) -> Result<(), BackupError> {
         let now_ms = self.store.head(&self.key).await?.modified_ms;
-        let (objects, mut expired) = (self.store.list(LEASES).await?, Vec::new());
-        let ended: BTreeSet<_> = objects.iter().filter_map(|object| object.key.strip_suffix(ENDED)).collect();
-        for other in objects.iter().filter(|object| is_lease(object.key.trim_end_matches(ENDED))) {
-            if now_ms - other.modified_ms > LEASE_DURATION.as_millis() as i64 {
-                expired.push(other.key.clone());
-            } else if !other.key.starts_with(&self.prefix) && !ended.contains(other.key.trim_end_matches(ENDED)) {
-                return Err(BackupError::Busy(other.key.clone()));
-            }
+        let objects = self.store.list(LEASES).await?;
+        if let Some(other) = valid_keys(&objects, now_ms).find(|key| !key.starts_with(&self.prefix)) {
+            return Err(BackupError::Busy(other.clone()));
         }
+        let is_old = |object: &&Object| is_lease(object.key.trim_end_matches(ENDED)) && has_expired(object, now_ms);
+        let expired = Vec::from_iter(objects.iter().filter(is_old).map(|object| object.key.clone()));
         // A backup must also work without the permission to delete.
         let _ = self.store.with_patience(Duration::ZERO).delete_all(&expired).await;
         Ok(())
     }
+}
+
+/// Returns the time of the newest object in a listing of the leases.
+pub(super) fn store_time_ms(objects: &[Object]) -> i64 {
+    objects.iter().map(|object| object.modified_ms).max().unwrap_or(0)
+}
+
+/// Returns the keys of the leases that have neither expired nor ended.
+fn valid_keys(objects: &[Object], now_ms: i64) -> impl Iterator<Item = &String> {
+    let ended = BTreeSet::from_iter(objects.iter().filter_map(|object| object.key.strip_suffix(ENDED)));
+    let keys = objects.iter().filter(move |object| !has_expired(object, now_ms)).map(|object| &object.key);
+    keys.filter(move |key| is_lease(key) && !ended.contains(key.as_str()))
+}
+
+fn has_expired(object: &Object, now_ms: i64) -> bool {
+    now_ms - object.modified_ms > LEASE_DURATION.as_millis() as i64
 }
 
 fn prefix_of(purpose: Purpose) -> String {

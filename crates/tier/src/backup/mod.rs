@@ -16,7 +16,7 @@ pub use manifest::{
     Acl, Configs, Contents, Credential, Group, GroupOffset, Manifest, Partition, Quota, ServerState, Settings,
     StateRecord, Summary, Topic,
 };
-pub use pin::{PIN_DURATION, Pin};
+pub use pin::{BACKUP_PIN_MS, Pin, PinListing, Pinned};
 pub use replay::{Replay, first_after, has_earlier, has_marker_at};
 pub use repository::{Inventory, Repository};
 
