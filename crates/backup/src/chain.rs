@@ -183,13 +183,18 @@ impl<'a> Chain<'a> {
         if !is_damage(&cause) {
             return cause.into();
         }
-        let last_good = Box::pin(self.last_good_ms(number, key_of(&cause).unwrap_or_default())).await;
-        last_good.map_or_else(|error| error, |last_good_ms| Error::BrokenJournal { cause, last_good_ms })
+        let broken = async {
+            let last = self.last_readable().await?.1.entry.head;
+            let last_good_ms =
+                self.last_good_ms(number, last.first_point_number, key_of(&cause).unwrap_or_default()).await?;
+            let is_expired = matches!(cause, BackupError::Missing(_)) && number > 0 && last.is_expired(number);
+            Ok(Error::BrokenJournal { cause, last_good_ms, is_expired })
+        };
+        Box::pin(broken).await.unwrap_or_else(|error| error)
     }
 
-    /// Returns the time of the last kept point before `number` that does not need the object. Bases share chunks.
-    async fn last_good_ms(&self, mut number: u64, damaged_key: &str) -> Result<Option<i64>, Error> {
-        let first_number = self.last_readable().await?.1.entry.head.first_point_number;
+    /// Returns the time of the last point from `first_number` on and before `number` that does not need the object. Bases share chunks.
+    async fn last_good_ms(&self, mut number: u64, first_number: u64, damaged_key: &str) -> Result<Option<i64>, Error> {
         let has_chunk = |topic: &Topic| topic.chunks().any(|(index, chunk)| chunk.key(&topic.id, index) == damaged_key);
         loop {
             let chosen = self.readable_up_to(number.saturating_sub(1)).await?.entry.head.choose(false);

@@ -18,6 +18,7 @@ use whole_copies::WholeCopies;
 mod histories;
 mod other_backups;
 mod pins;
+mod stored_chunks;
 mod whole_copies;
 
 const CLOCK_SKEW_MS_MAX: i64 = 60_000;
@@ -38,7 +39,7 @@ struct Retention {
 /// Deletes those of the bases that no restore has pinned, under a lease on the store, and returns the deleted chunks.
 pub(crate) async fn run(repository: &Repository, ids: &[String], observer: &dyn Observer) -> Result<Inventory, Error> {
     let deletion = async {
-        let pins = Pins::load(repository, Clock::Store).await?;
+        let pins = Pins::load(repository, Clock::Both).await?;
         let ids = Vec::from_iter(ids.iter().filter(|id| !pins.spares(id, observer)).cloned());
         remove(repository, &ids, &pins).await
     };
@@ -50,7 +51,7 @@ impl Choice {
     /// or a restore has begun.
     pub async fn delete(&mut self, repository: &Repository, observer: &dyn Observer) -> Result<Inventory, Error> {
         let deletion = async {
-            let pins = self.narrow(repository, Clock::Store, observer).await?;
+            let pins = self.narrow(repository, Clock::Both, observer).await?;
             check_base(repository).await?;
             other_backups::name_damaged(repository, remove(repository, &self.ids, &pins).await).await
         };
@@ -121,12 +122,13 @@ pub async fn named(repository: &Repository, wanted: &[String], observer: &dyn Ob
             && last.entry.head.owns_base(summary.journal_id)
             && last.entry.head.needs_base(number)
         {
+            pins::note_points(repository, observer).await?;
             let fix = "lower `backup.keep`, or switch the continuous backup off and delete backups/journal in the store first";
             return Err(Error::Journal { what: format!("the journal needs backup {id} as a base"), fix });
         }
     }
     Pins::load(repository, Clock::Local).await?.warn_of(wanted, observer);
-    other_backups::warn_of_last(repository, &ids, wanted, observer).await?;
+    other_backups::warn_of_last(repository, &ids, wanted, observer).await;
     Ok(Choice { ids: wanted.to_vec(), retention: None })
 }
 

@@ -59,9 +59,11 @@ pub enum Error {
         "the cluster has a schema registry already, in which the ids of the restored records may name other schemas"
     )]
     RegistryExists,
-    /// `last_good_ms` is the time of the last point before the damage.
+    /// `last_good_ms` is the time of the last point before the damage. With `is_expired`, only expired points need the object.
     #[error("the journal is broken: {cause}; {}", last_good(*last_good_ms))]
-    BrokenJournal { cause: BackupError, last_good_ms: Option<i64> },
+    BrokenJournal { cause: BackupError, last_good_ms: Option<i64>, is_expired: bool },
+    #[error("a point that this restore needs has expired: the journal keeps only later ones")]
+    PointExpired,
     /// The store does not have what the restore was asked for. `fix` has a line for each thing that it has.
     #[error("{what}")]
     NeedsChoice { what: String, fix: String },
@@ -87,6 +89,10 @@ impl Error {
              journal",
             text.trim_end_matches('.')
         )
+    }
+
+    pub(crate) fn is_expired_point(&self) -> bool {
+        matches!(self, Error::PointExpired | Error::BrokenJournal { is_expired: true, .. })
     }
 
     pub(crate) fn is_full_store(&self) -> bool {

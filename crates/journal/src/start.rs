@@ -118,6 +118,7 @@ fn remedy(error: &Error, is_borrowed: bool) -> Option<&'static str> {
         Error::BrokenJournal { .. } | Error::ConfigRefused(_) | Error::Repository(BackupError::Damaged { .. }) => {
             Some(if is_borrowed { takeover::BORROW_BY_HAND } else { takeover::BY_HAND })
         }
+        Error::PointExpired => Some("start all nodes on empty data directories, so that they restore the last point"),
         Error::Repository(BackupError::Version { .. }) => Some("use a newer version of chronik-server"),
         _ => None,
     }

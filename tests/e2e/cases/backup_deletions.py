@@ -374,14 +374,40 @@ def a_damaged_chunk_in_a_bucket_stands_for_no_earlier_one(cx):
 
 
 @case(**OWN)
-def a_deletion_by_id_names_the_topics_of_no_other_backup(cx):
-    backups = with_records(cx, Directory(cx))
-    produce_lines(cx, cx.topic(name="gone"), "record")
-    first, second = (backups("create")["backup"] for _ in range(2))
-    commands.run(cx, "topic", "delete", "gone", "--yes")
+def a_deletion_by_id_names_the_records_of_no_other_backup(cx):
+    backups = with_records(cx, store := Directory(cx))
+
+    def named(*ids):
+        said = " ".join(backups.run("delete", *ids, "--dry-run").error.split())
+        return re.findall(r"no other backup .* of topic `orders`, as among the offsets (\d+ to \d+)", said)
+
+    first, before = backups("create")["backup"], backups.chunks()
+    produce_lines(cx, "orders", "second", "third")
+    second = backups("create")["backup"]
+    [chunk] = set(backups.chunks()) - set(before)
+    equal((named(first), named(second)), ([], ["1 to 2"]))
+    saved = store.read(chunk)
+    store.delete(chunk)
+    equal(named(first), ["0 to 0"], "the later backup is damaged")
+    store.write(chunk, saved)
+    delete_before(cx, "orders", 2)
     backups("create")
-    assert "no other backup" not in backups.run("delete", second, "--dry-run").error
-    assert "no other backup has the records of topic `gone`" in " ".join(backups.run("delete", first, second, "--dry-run").error.split())
+    equal((named(first), named(second), named(first, second)), ([], ["1 to 1"], ["0 to 1"]))
+
+
+@case(**OWN)
+def a_backup_of_an_older_disk_stands_for_no_deleted_one(cx):
+    backups, node = with_records(cx, Directory(cx)), cx.broker
+    node.stop()
+    shutil.copytree(node.data_dir, (copy := cx.new_broker("copy")).data_dir)
+    node.start()
+    produce_lines(cx, "orders", "lost")
+    original = backups("create")["backup"]
+    node.stop()
+    cx.use(copy).start()
+    produce_lines(cx, "orders", "other")
+    backups("create")
+    assert "no other backup" in backups.run("delete", original, "--dry-run").error
 
 
 @case(**OWN)
@@ -392,7 +418,8 @@ def a_deletion_names_all_damaged_manifests(cx):
         store.write(key := f"{MANIFESTS}{backup}.manifest", store.read(key)[:-9])
     for arguments in ("--yes",), ("--dry-run",):
         assert f"backup delete {' '.join(damaged)}" in " ".join(backups.run("delete", damaged[0], *arguments, code=1).error.split())
-    equal(backups("delete", *damaged, "--yes")["backups"], damaged)
+    assert "may have records that no other has" in " ".join(backups.run("delete", *damaged, "--yes").error.split())
+    equal(len(store.keys(MANIFESTS)), 1)
 
 
 @case(**OWN)
@@ -409,3 +436,20 @@ def a_pin_ends_by_the_clock_of_the_store(cx):
     old, _ = (backups("create")["backup"] for _ in range(2))
     store.write(f"{LEASES}restore.{old}.{'0' * 32}", b"")
     equal(backups("delete", "--keep", 1, "--yes")["backups"], [])
+
+
+@case({"log.cleaner.backoff.ms": "100"}, **OWN)
+def a_backup_after_a_compaction_by_mistake_stands_for_no_deleted_one(cx):
+    backups, topic = Backups(cx, Directory(cx)), cx.topic(configs={"segment.ms": "100", "min.cleanable.dirty.ratio": "0.01"})
+    produce_all(producer := cx.producer(), topic, [(b"key", bytes(1000))] * 100)
+    whole = backups("create")["backup"]
+    commands.run(cx, "topic", "set", topic, "cleanup.policy=compact")
+
+    def is_compacted():
+        produce_all(producer, topic, [(b"other", b"")])
+        return records(cx, topic)[0].offset == 99
+
+    eventually(is_compacted, "compaction leaves the last record of the key", 90)
+    commands.run(cx, "topic", "set", topic, "cleanup.policy=delete")
+    backups("create", "--full")
+    assert "no other backup" in backups.run("delete", whole, "--dry-run").error

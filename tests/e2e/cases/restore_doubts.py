@@ -113,6 +113,8 @@ def the_point_of_an_unfinished_restore_does_not_expire(cx):
         store.write(chunk, b"damaged")
         assert "stay closed" in journal.backups.run("restore", "orders", code=None).error
         store.write(chunk, whole)
+    # Only the label of the topic is left to hold the point.
+    store.delete(*store.keys("backups/leases/restore."))
     first, bases = set(store.keys("backups/manifests/")), set()
     cx.broker.stop()
     journal.attach(cx.broker, base_interval="1s", keep="1s").start()

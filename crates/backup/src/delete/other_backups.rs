@@ -1,36 +1,70 @@
-//! Looks at the backups that a deletion leaves: for the topics that they lack, and for damage that stops it.
+//! Looks at the backups that a deletion leaves: for the records that they lack, and for damage that stops it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::slice;
 
-use chronik_tier::backup::{BackupError, Repository};
+use chronik_state::backup::uncovered;
+use chronik_tier::backup::{BackupError, Chunk, Partition, Repository, Topic};
 use chronik_units::text::{harmless, listed};
 
+use super::stored_chunks::StoredChunks;
+use crate::divergence::{Damaged, diverged, ends_of};
 use crate::error::Error;
 use crate::progress::Observer;
 
-/// Names the topics of which only the `deleted` ones among `all` backups have records.
-pub(super) async fn warn_of_last(
+/// A topic of a deleted backup, and for each partition the offsets that no kept backup is known to have.
+struct LastCopy {
+    topic: Topic,
+    offsets: Vec<Vec<Range<i64>>>,
+}
+
+/// Names the records that only the `deleted` ones among `all` backups have. No failure of this stops their deletion.
+pub(super) async fn warn_of_last(repository: &Repository, all: &[String], deleted: &[String], observer: &dyn Observer) {
+    if let Err(error) = Box::pin(compare_all(repository, all, deleted, observer)).await {
+        observer.remark(&harmless(&format!(
+            "warning: the command cannot tell whether other backups have these records: {error}"
+        )));
+    }
+}
+
+async fn compare_all(
     repository: &Repository,
     all: &[String],
     deleted: &[String],
     observer: &dyn Observer,
 ) -> Result<(), Error> {
-    let mut last = BTreeMap::new();
+    let (mut chunks, mut copies) = (StoredChunks::load(repository).await?, Vec::new());
     for id in deleted {
-        last.append(&mut topics_with_records(repository, id).await?);
+        match repository.manifest(id).await {
+            Ok(manifest) => copies.extend(manifest.contents.topics.into_iter().map(LastCopy::of)),
+            Err(error) => {
+                observer.remark(&harmless(&format!("warning: backup {id} may have records that no other has: {error}")))
+            }
+        }
     }
+    copies.retain(|copy| copy.first().is_some());
     for id in all.iter().rev().filter(|id| !deleted.contains(id)) {
-        if last.is_empty() {
+        if copies.is_empty() {
             break;
         }
-        let kept = topics_with_records(repository, id).await?;
-        last.retain(|topic_id, _| !kept.contains_key(topic_id));
+        let kept =
+            BTreeMap::from_iter(topics(repository, id).await?.into_iter().map(|topic| (topic.id.clone(), topic)));
+        for copy in &mut copies {
+            if let Some(kept) = kept.get(&copy.topic.id) {
+                Box::pin(copy.compare(kept, &mut chunks, repository)).await?;
+            }
+        }
+        copies.retain(|copy| copy.first().is_some());
     }
-    let mut names = Vec::from_iter(last.values().map(String::as_str));
-    names.sort_unstable();
-    names.dedup();
-    if !names.is_empty() {
-        observer.remark(&harmless(&format!("warning: no other backup has the records of {}", listed("topic", &names))));
+    let by_name = BTreeMap::from_iter(copies.iter().filter_map(|copy| Some((copy.topic.name.as_str(), copy.first()?))));
+    if let Some((name, (index, offsets))) = by_name.first_key_value() {
+        observer.remark(&harmless(&format!(
+            "warning: no other backup has a whole copy of some records of {}, as among the offsets {} to {} of {name}-{index}",
+            listed("topic", &Vec::from_iter(by_name.keys().copied())),
+            offsets.start,
+            offsets.end - 1
+        )));
     }
     Ok(())
 }
@@ -47,11 +81,72 @@ pub(super) async fn name_damaged<T>(repository: &Repository, result: Result<T, E
     Err(if ids.is_empty() { cause.into() } else { Error::DamagedManifests { cause, ids } })
 }
 
-/// Returns their names by their IDs. An unreadable backup has none.
-async fn topics_with_records(repository: &Repository, id: &str) -> Result<BTreeMap<String, String>, Error> {
-    let topics = match repository.manifest(id).await {
-        Err(BackupError::Store(error)) => return Err(error.into()),
-        read => read.map(|manifest| manifest.contents.topics).unwrap_or_default(),
-    };
-    Ok(topics.into_iter().filter(|topic| topic.chunks().next().is_some()).map(|topic| (topic.id, topic.name)).collect())
+/// An unreadable backup has none.
+async fn topics(repository: &Repository, id: &str) -> Result<Vec<Topic>, Error> {
+    match repository.manifest(id).await {
+        Err(BackupError::Store(error)) => Err(error.into()),
+        read => Ok(read.map(|manifest| manifest.contents.topics).unwrap_or_default()),
+    }
+}
+
+impl LastCopy {
+    fn of(topic: Topic) -> LastCopy {
+        let with_records = |Partition { start_offset, end_offset, chunks }: &Partition| {
+            let (first, last) = chunks.first().zip(chunks.last())?;
+            Some(first.start_offset.max(*start_offset)..last.end_offset.min(*end_offset)).filter(|it| !it.is_empty())
+        };
+        LastCopy { offsets: topic.partitions.iter().map(|it| Vec::from_iter(with_records(it))).collect(), topic }
+    }
+
+    fn first(&self) -> Option<(usize, &Range<i64>)> {
+        self.offsets.iter().enumerate().find_map(|(index, offsets)| Some((index, offsets.first()?)))
+    }
+
+    /// Takes out the offsets of the `kept` topic, unless it is damaged there or has another history, as from an older disk.
+    async fn compare(
+        &mut self,
+        kept: &Topic,
+        chunks: &mut StoredChunks<'_>,
+        repository: &Repository,
+    ) -> Result<(), Error> {
+        let mut rests = Vec::new();
+        for ((index, partition), (own, offsets)) in
+            (0..).zip(&kept.partitions).zip(self.topic.partitions.iter().zip(&self.offsets))
+        {
+            let rest = uncovered(offsets, &(partition.start_offset..partition.end_offset));
+            // The deletion leaves a shared chunk as it is.
+            let shared = BTreeSet::from_iter(own.chunks.iter().map(|chunk| &chunk.checksum));
+            let replaces = |chunk: &Chunk| {
+                !shared.contains(&chunk.checksum)
+                    && uncovered(offsets, &(chunk.start_offset..chunk.end_offset)) != *offsets
+            };
+            let is_thinned = !self.topic.is_compacted() && (kept.is_compacted() || has_fewer_bytes(partition, own));
+            if rest != *offsets && !is_thinned && chunks.is_whole_by(&kept.id, (index, partition), replaces).await? {
+                rests.push((index as usize, rest));
+            }
+        }
+        if !rests.is_empty()
+            && (continues(kept, &self.topic, repository).await? || continues(&self.topic, kept, repository).await?)
+        {
+            rests.into_iter().for_each(|(index, rest)| self.offsets[index] = rest);
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether the `kept` partition is smaller at the offsets that both have, as after a compaction by mistake.
+fn has_fewer_bytes(kept: &Partition, deleted: &Partition) -> bool {
+    let is_within = |chunk: &&Chunk| kept.start_offset <= chunk.start_offset && chunk.end_offset <= kept.end_offset;
+    let within = Vec::from_iter(deleted.chunks.iter().filter(is_within));
+    let Some((first, last)) = within.first().zip(within.last()) else { return false };
+    let same = kept
+        .chunks
+        .iter()
+        .filter(|chunk| chunk.end_offset > first.start_offset && chunk.start_offset < last.end_offset);
+    same.map(|chunk| chunk.size_bytes).sum::<u64>() < within.iter().map(|chunk| chunk.size_bytes).sum()
+}
+
+async fn continues(later: &Topic, earlier: &Topic, repository: &Repository) -> Result<bool, Error> {
+    let ends = ends_of(slice::from_ref(earlier));
+    Ok(diverged(slice::from_ref(later), &[&ends], Damaged::LacksRecords, repository).await?.is_empty())
 }

@@ -13,8 +13,8 @@ use crate::progress::Observer;
 #[derive(Clone, Copy)]
 pub(super) enum Clock {
     Local,
-    /// Only the holder of a lease knows its time. Each deletion goes by it, because a local clock may be ahead.
-    Store,
+    /// The earlier of that and the store's, because either may have been ahead. Only the holder of a lease knows the store's.
+    Both,
 }
 
 pub(super) struct Pins {
@@ -29,7 +29,7 @@ impl Pins {
             (Pin::list(&repository.store).await?, BTreeMap::<_, Vec<_>>::new());
         let time_ms = match clock {
             Clock::Local => now_ms(),
-            Clock::Store => store_ms,
+            Clock::Both => store_ms.min(now_ms()),
         };
         for (pin, written_ms) in pins.iter().filter(|(pin, written_ms)| time_ms < pin.end_ms(*written_ms)) {
             if let Pinned::Backup(id) = &pin.source {
@@ -63,6 +63,20 @@ impl Pins {
     pub(super) fn of(&self, ids: &[String]) -> impl Iterator<Item = &Pin> {
         self.all.iter().filter(|pin| matches!(&pin.source, Pinned::Backup(id) if ids.contains(id)))
     }
+}
+
+/// Names the pins of points, for which the journal keeps its bases beyond their time.
+pub(super) async fn note_points(repository: &Repository, observer: &dyn Observer) -> Result<(), Error> {
+    for (pin, written_ms) in Pin::list(&repository.store).await?.pins {
+        if matches!(pin.source, Pinned::Point(_)) && now_ms() < pin.end_ms(written_ms) {
+            observer.remark(&harmless(&format!(
+                "note: a restore has pinned a point until {}, so its base and all later ones stay. If it is given up, delete {}",
+                rfc3339(pin.end_ms(written_ms)),
+                pin.key
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the time until which a restore that was seen at `time_ms` keeps its backups.

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_tier::backup::{Inventory, Partition, Repository, Summary};
+use chronik_tier::backup::{Repository, Summary};
 use chronik_units::text::{harmless, listed};
 
+use super::stored_chunks::StoredChunks;
 use crate::chain::is_damage;
 use crate::error::Error;
 use crate::progress::Observer;
@@ -14,9 +15,7 @@ pub(super) struct WholeCopies<'a> {
     repository: &'a Repository,
     summaries: &'a [Summary],
     observer: &'a dyn Observer,
-    inventory: Inventory,
-    /// By key, whether a chunk that was read is intact.
-    read: BTreeMap<String, bool>,
+    chunks: StoredChunks<'a>,
 }
 
 impl<'a> WholeCopies<'a> {
@@ -25,13 +24,7 @@ impl<'a> WholeCopies<'a> {
         summaries: &'a [Summary],
         observer: &'a dyn Observer,
     ) -> Result<WholeCopies<'a>, Error> {
-        Ok(WholeCopies {
-            repository,
-            summaries,
-            observer,
-            inventory: repository.inventory().await?,
-            read: BTreeMap::new(),
-        })
+        Ok(WholeCopies { repository, summaries, observer, chunks: StoredChunks::load(repository).await? })
     }
 
     /// Takes the newest backup that has all its chunks and stands for an expired one out of the `expired` indexes.
@@ -46,7 +39,7 @@ impl<'a> WholeCopies<'a> {
             let mut is_whole = true;
             for topic in self.repository.manifest(&summary.id).await?.contents.topics {
                 for log in (0..).zip(&topic.partitions) {
-                    is_whole = is_whole && self.is_whole(&topic.id, log).await?;
+                    is_whole = is_whole && self.chunks.is_whole(&topic.id, log).await?;
                 }
             }
             if is_whole {
@@ -90,7 +83,7 @@ impl<'a> WholeCopies<'a> {
                         if !is_last && !damaged.contains_key(&key) {
                             continue;
                         }
-                        if !self.is_whole(&topic.id, log).await? {
+                        if !self.chunks.is_whole(&topic.id, log).await? {
                             damaged.entry(key).or_insert(&summary.id);
                         } else if let Some(later) = damaged.remove(&key) {
                             replaced.entry(later).or_default().insert(&topic.name);
@@ -108,26 +101,5 @@ impl<'a> WholeCopies<'a> {
             }
         }
         Ok(())
-    }
-
-    /// Reads the chunks only in a directory. An object store keeps checksums itself, and charges for downloads.
-    async fn is_whole(&mut self, topic_id: &str, (index, partition): (i32, &Partition)) -> Result<bool, Error> {
-        for chunk in &partition.chunks {
-            let key = chunk.key(topic_id, index);
-            if self.inventory.get(&key) != Some(&chunk.size_bytes) {
-                return Ok(false);
-            }
-            if self.repository.store.is_directory() && !self.read.contains_key(&key) {
-                let is_intact = match self.repository.read_chunk(&key, chunk).await {
-                    Err(error) if is_damage(&error) => false,
-                    read => read.map(|_| true)?,
-                };
-                self.read.insert(key.clone(), is_intact);
-            }
-            if self.read.get(&key) == Some(&false) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
     }
 }

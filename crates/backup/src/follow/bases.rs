@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::context::Context;
 use super::pinned_points::PinnedPoints;
-use crate::catalogue::Catalogue;
+use crate::catalogue::{Catalogue, id_at};
 use crate::create::{self, Outcome};
 use crate::dispute;
 use crate::error::Error;
@@ -40,6 +40,8 @@ pub(super) struct Bases {
     pub(super) lacks_room: Cell<bool>,
     /// The last search for unused chunks, unless a base has failed since.
     swept_at: Cell<Option<Instant>>,
+    /// The time of an oldest base that its ID does not find. It is not looked for again.
+    unnamed_ms: Cell<Option<i64>>,
     changed: Notify,
 }
 
@@ -84,6 +86,18 @@ impl Bases {
     pub(super) fn enter(&self, stage: Stage) {
         self.stage.replace(stage);
         self.changed.notify_one();
+    }
+
+    /// Returns the time of the oldest base if an operator has deleted the one of `known_ms`. The next expiry makes up for a failure.
+    pub(super) async fn oldest_after_deletion(&self, context: &Context<'_>, head: &Head, known_ms: i64) -> Option<i64> {
+        let is_missing =
+            async || matches!(context.repository.check_exists(&id_at(known_ms)).await, Err(BackupError::Missing(_)));
+        if self.unnamed_ms.get() == Some(known_ms) || !is_missing().await {
+            return None;
+        }
+        let oldest_ms = own_bases(context, head).await.ok()?.first().map(|base| base.point_ms);
+        self.unnamed_ms.set(oldest_ms.is_none_or(|oldest_ms| oldest_ms == known_ms).then_some(known_ms));
+        oldest_ms
     }
 
     /// Deletes the chunks that no backup uses, such as those of a failed base. `head` is that of the last entry.
@@ -198,12 +212,14 @@ pub(super) async fn find_expiry(context: &Context<'_>, mut head: Head) -> Result
         found => found?,
     };
     let hold = PinnedPoints::load(repository).await?.hold_of_expiry(&head, oldest_point.as_ref());
-    let oldest_point = oldest_point.filter(|_| hold.is_none());
-    context.monitor.state.send_modify(|state| state.expiry_hold = hold);
+    // The earlier points still expire, or pins that overlap would keep them for ever.
+    let oldest_point = match &hold {
+        Some(hold) => context.chain.try_read(hold.number).await?.map(|point| point.entry.head),
+        None => oldest_point,
+    };
+    context.monitor.state.send_modify(|state| state.expiry_hold = hold.map(|hold| hold.text));
     oldest_point.iter().for_each(|oldest| head.expire(oldest));
-    let mut bases = Catalogue::load(repository).await?.summaries;
-    bases.retain(|base| head.owns_base(base.journal_id));
-    bases.sort_by_key(|base| base.journal_number);
+    let mut bases = own_bases(context, &head).await?;
     let is_old = |base: &&Summary| {
         expires && head.has_outlived(base.journal_running_ms.unwrap_or(0), base.point_ms, options.keep_ms)
     };
@@ -212,6 +228,14 @@ pub(super) async fn find_expiry(context: &Context<'_>, mut head: Head) -> Result
     let is_needless = |base: &mut Summary| base.journal_number.is_some_and(|number| !head.needs_base(number));
     let expired_ids = bases.extract_if(..old, is_needless).map(|base| base.id).collect();
     Ok(Expiry { oldest_point, expired_ids, oldest_ms: bases.first().map(|base| base.point_ms) })
+}
+
+/// Returns the bases of the journal, oldest first.
+async fn own_bases(context: &Context<'_>, head: &Head) -> Result<Vec<Summary>, Error> {
+    let mut bases = Catalogue::load(context.repository).await?.summaries;
+    bases.retain(|base| head.owns_base(base.journal_id));
+    bases.sort_by_key(|base| base.journal_number);
+    Ok(bases)
 }
 
 /// Returns the point that a restore to the beginning of the kept time would take.
@@ -232,7 +256,7 @@ async fn oldest_point(context: &Context<'_>, head: &Head) -> Result<Option<Head>
 pub(super) async fn expire(context: &Context<'_>, head: &Head, ids: &[String]) -> Result<(), Error> {
     let pins = PinnedPoints::load(context.repository).await?;
     if let Some(hold) = pins.hold_of_deletion(head) {
-        context.monitor.state.send_modify(|state| state.expiry_hold = Some(hold));
+        context.monitor.state.send_modify(|state| state.expiry_hold = Some(hold.text));
         return Ok(());
     }
     pins.remove_expired(context.repository).await;

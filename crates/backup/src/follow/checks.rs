@@ -74,7 +74,7 @@ impl Checks {
                         pause_ms(read.done_bytes(), requests, options.base_interval_ms, options.check_interval_ms);
                     Ok(Check { time_ms: now_ms(), pause_ms })
                 }
-                Err(Error::BrokenJournal { cause, last_good_ms }) => {
+                Err(Error::BrokenJournal { cause, last_good_ms, .. }) => {
                     Err(Damage { number: 0, cause: harmless(&cause.to_string()), last_good_ms })
                 }
                 Err(error) => {

@@ -274,7 +274,7 @@ impl<'a> Rounds<'a> {
         Ok(())
     }
 
-    /// Notices a dispute, a seal while the cluster is idle, and the deletion of the last entry or of the base.
+    /// Notices a dispute, a seal while the cluster is idle, and the deletion of the last entry or of a base.
     async fn check_store(&mut self) -> Result<(), Error> {
         let pause = Duration::from_millis(CHECK_EVERY * self.context.options.interval_ms as u64);
         if self.writer.must_read() || self.store_checked.is_some_and(|checked| checked.elapsed() < pause) {
@@ -296,6 +296,11 @@ impl<'a> Rounds<'a> {
         }
         if !has_last? || has_next? {
             self.writer.on_failure();
+        }
+        let last = &mut self.last.entry;
+        if let Some(known_ms) = last.oldest_base_ms.filter(|oldest_ms| last.newest_base_ms != Some(*oldest_ms)) {
+            let found_ms = Box::pin(self.bases.oldest_after_deletion(self.context, &last.head, known_ms)).await;
+            last.oldest_base_ms = found_ms.or(last.oldest_base_ms);
         }
         self.store_checked = Some(Instant::now());
         Ok(())
@@ -624,7 +629,7 @@ impl<'a> Rounds<'a> {
 
 /// Enters damage into `last`, from which the next entry takes it, and returns its cause. Passes any other error on.
 fn enter_damage(last: &mut Entry, error: Error) -> Result<String, Error> {
-    let Error::BrokenJournal { cause, last_good_ms } = error else { return Err(error) };
+    let Error::BrokenJournal { cause, last_good_ms, .. } = error else { return Err(error) };
     let cause = cause.to_string();
     (last.check, last.damage) =
         (None, Some(Damage { number: last.head.number + 1, cause: cause.clone(), last_good_ms }));

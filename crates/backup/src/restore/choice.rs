@@ -77,10 +77,11 @@ pub(super) async fn make(
     let (chain, wanted_ms) = (Chain::new(repository), options.until_ms.unwrap_or_else(now_ms));
     let uses_journal = options.backup.is_none();
     // Before the last entry is read, so that the answer is not about a later one.
-    let writer_ms = match uses_journal && options.automatic_number.is_none() {
+    let writer = match uses_journal && options.automatic_number.is_none() {
         true => Box::pin(reach::await_writer(cluster, repository, wanted_ms)).await,
         false => None,
     };
+    let writer_ms = writer.map(|(known_ms, _)| known_ms);
     let (last_number, last) = if uses_journal { chain.last_readable().await? } else { Default::default() };
     if last_number == 0 && options.automatic_number.is_none() {
         return Ok(Choice::Backups);
@@ -93,7 +94,9 @@ pub(super) async fn make(
         None => unfinished(cluster, options).await?,
     };
     let load = async |number: u64| {
-        let (manifest, tail) = tail::load(&chain, repository, number).await?;
+        let (manifest, mut tail) = tail::load(&chain, repository, number).await?;
+        tail.exact_number.take_if(|exact| *exact < last.first_point_number);
+        tail.is_written_here = is_owner && writer.is_some_and(|(_, is_well)| is_well);
         let begun = begun_command(&unfinished, number, &manifest.contents.topics);
         let is_begun = begun.is_some();
         let given = options.automatic_number.map(|_| AUTOMATIC).or(begun);
@@ -114,7 +117,7 @@ pub(super) async fn make(
         writer: (is_owner || writer_ms.is_some()).then_some(cluster),
         owner_ms: is_owner.then_some(writer_ms.unwrap_or(i64::MIN)),
     };
-    if let Some(number) = Box::pin(interrupted(&chain, checks_acls, &unfinished, options, observer)).await? {
+    if let Some(number) = Box::pin(interrupted((&chain, &last), checks_acls, &unfinished, options, observer)).await? {
         let mut point = load(number).await?;
         if point.is_begun {
             observer.remark("note: continuing the interrupted restore, up to the point that it had chosen");
@@ -402,7 +405,7 @@ fn command_name(options: &RestoreOptions, checksum: &str) -> String {
 /// Any user who may create a topic can copy a label that they have seen. So a label chooses only in a cluster without ACLs, where all
 /// users have all rights. Elsewhere the restore chooses afresh, and stops at a topic with the label of another point.
 async fn interrupted(
-    chain: &Chain<'_>,
+    (chain, last): (&Chain<'_>, &Head),
     checks_acls: bool,
     unfinished: &BTreeSet<Label>,
     options: &RestoreOptions,
@@ -410,6 +413,10 @@ async fn interrupted(
 ) -> Result<Option<u64>, Error> {
     for label in unfinished {
         let expected = chain.try_read(label.number).await?.map(|stored| command_name(options, &stored.checksum));
+        // The registry may be outside the scope of this restore.
+        if expected.is_none() && last.is_expired(label.number) && label.saved != SCHEMAS_TOPIC {
+            return Err(Error::PointExpired);
+        }
         if expected.as_deref() != Some(label.command.trim_end_matches(INCOMPLETE_MARK)) {
             continue;
         }

@@ -86,6 +86,16 @@ pub async fn run(
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Restored, Error> {
+    let restored = Box::pin(restore(options, cluster, repository, observer)).await;
+    restored.map_err(|error| if error.is_expired_point() { Error::PointExpired } else { error })
+}
+
+async fn restore(
+    options: &RestoreOptions,
+    cluster: &Cluster,
+    repository: &Repository,
+    observer: &dyn Observer,
+) -> Result<Restored, Error> {
     let live = patiently(cluster, async || Live::read(cluster).await).await?;
     let plan::Plan {
         manifest: Manifest { mut summary, mut contents },
@@ -198,8 +208,8 @@ pub async fn run(
         _ if options.automatic_number.is_some() => Vec::new(),
         None => Vec::from_iter([summary.id.clone()].into_iter().chain(consulted).map(Pinned::Backup)),
         // The writer sees the point in the labels of its cluster's topics.
-        Some(_) if maker == maker::Maker::ThisCluster => Vec::new(),
-        Some(_) => vec![Pinned::Point(tail.number)],
+        Some(_) if tail.is_written_here => Vec::new(),
+        Some(_) => vec![Pinned::Point(tail.exact_number.unwrap_or(tail.number))],
     };
     if options.transfer.dry_run {
         summary.lacks.extend(busy_groups);
@@ -263,10 +273,25 @@ pub async fn run(
     let copy = Box::pin(copy);
     let work = async {
         let pins = Box::pin(pins::OwnPins::write((&pinned, &contents.topics), cluster, repository, observer)).await?;
-        Ok((pins.renewed_during(repository, copy).await?, pins))
+        // The writer may have listed the pins before this one. The objects of a continued restore's point were pinned then.
+        let copied = match pinned[..] {
+            [Pinned::Point(number)] if !is_continued && pins::is_given_up(number, repository).await => {
+                Err(Error::PointExpired)
+            }
+            _ => pins.renewed_during(repository, copy).await,
+        };
+        match copied {
+            Ok(lacks) => Ok((lacks, pins)),
+            Err(error) => {
+                if error.is_expired_point() {
+                    Box::pin(pins.remove(repository, observer)).await;
+                }
+                Err(error)
+            }
+        }
     };
     let (lacks, pins) = until_interrupted(Box::pin(work), observer).await.inspect_err(|error| {
-        if matches!(error, Error::OpenedMeanwhile(_)) {
+        if matches!(error, Error::OpenedMeanwhile(_)) || error.is_expired_point() {
             return readers::warn_of_missing(&copies, observer);
         }
         // Only the label of a journal's point remembers a relative time.

@@ -9,6 +9,7 @@ use futures_util::future::LocalBoxFuture;
 use tokio::time::{sleep, timeout};
 
 use crate::catalogue::no_backup;
+use crate::chain::Chain;
 use crate::error::Error;
 use crate::progress::Observer;
 
@@ -103,6 +104,11 @@ impl OwnPins {
             }
         }
     }
+}
+
+/// Returns whether the journal has expired the point of an entry. A failure of the store shows when the restore reads the records.
+pub(super) async fn is_given_up(number: u64, repository: &Repository) -> bool {
+    Chain::new(repository).last_readable().await.is_ok_and(|(_, last)| number < last.entry.head.first_point_number)
 }
 
 /// Waits for the deletions that may have chosen their backups before the pins. A later one sees the pins.

@@ -74,7 +74,8 @@ pub(super) async fn check_time(options: &RestoreOptions, observer: &dyn Observer
 
 /// If the cluster is set to write this journal, gives it a moment to reach `wanted_ms`. Returns the last time at which it was found
 /// in a stored state, which is later than the last entry while it is idle.
-pub(super) async fn await_writer(cluster: &Cluster, repository: &Repository, wanted_ms: i64) -> Option<i64> {
+/// The second value tells whether that writer is well. One on a copy of the cluster's disks is not.
+pub(super) async fn await_writer(cluster: &Cluster, repository: &Repository, wanted_ms: i64) -> Option<(i64, bool)> {
     let (patience, began) = (Duration::from_millis(PATIENCE_MS.unsigned_abs()), Instant::now());
     loop {
         let status = journal_status(&cluster.with_total_timeout(patience)).await;
@@ -83,7 +84,7 @@ pub(super) async fn await_writer(cluster: &Cluster, repository: &Repository, wan
         let known_ms = status.newest_ms.max(status.lag_ms.map(|lag_ms| now_ms() - lag_ms)).unwrap_or(i64::MIN);
         let is_in_vain = status.is_stopped || (status.interval_ms > PATIENCE_MS && known_ms > i64::MIN);
         if known_ms >= wanted_ms || is_in_vain || began.elapsed() >= patience {
-            return Some(known_ms);
+            return Some((known_ms, !status.is_stopped && status.trouble.is_none() && status.lag_ms.is_some()));
         }
         sleep(POLL_EVERY).await;
     }

@@ -18,6 +18,10 @@ pub(super) struct Tail {
     pub(super) number: u64,
     /// The first entry that needs the base.
     pub(super) adoption_number: Option<u64>,
+    /// The last exact point up to it, whose offsets of groups a restore may take.
+    pub(super) exact_number: Option<u64>,
+    /// The restoring cluster reports that it writes the journal.
+    pub(super) is_written_here: bool,
     /// Of the point's entry. Only a reader of the store knows it.
     pub(super) checksum: String,
     /// The first entry of the point's history.
@@ -67,7 +71,7 @@ pub(super) async fn load(chain: &Chain<'_>, repository: &Repository, number: u64
     let point = chain.read(number).await?;
     let head = &point.entry.head;
     let (Base { summary, mut chunks }, mut tail, mut snapshot) = join(chain, repository, &point).await?;
-    tail.number = number;
+    (tail.number, tail.exact_number) = (number, head.exact_number);
     tail.checksum.clone_from(&point.checksum);
     tail.overtaken.clone_from(&point.entry.overtaken);
     tail.drained.clone_from(&point.entry.drained);

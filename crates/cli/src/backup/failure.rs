@@ -51,6 +51,10 @@ impl From<Error> for Failure {
                 );
                 unreadable_backup(Exit::Failed, &what, &fix)
             }
+            Error::PointExpired => failed(
+                Exit::NotFound,
+                "delete the topics of an unfinished restore, and choose a later point or a base: chronik-server backup list",
+            ),
             Error::Journal { fix, .. } => failed(Exit::Refused, fix),
             Error::NeedsChoice { fix, .. } | Error::WiderAccess { fix, .. } => failed(Exit::Refused, &fix),
             Error::Interrupted => failed(Exit::Interrupted, "repeat the command"),

@@ -171,7 +171,7 @@ pub(super) fn report_verdict(arguments: &VerifyArguments, verdict: Verdict) -> E
         .planning(Operation::Get, unread_bytes.len() as u64, unread_bytes.iter().sum())
         .conclude(arguments.offline.common.output.output);
     match damage.into_iter().next() {
-        Some(cause) => Failure::from(Error::BrokenJournal { cause, last_good_ms }).print(),
+        Some(cause) => Failure::from(Error::BrokenJournal { cause, last_good_ms, is_expired: false }).print(),
         None if last_good_ms.is_none() => Exit::Incomplete,
         None => exit,
     }

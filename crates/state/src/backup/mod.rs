@@ -98,6 +98,16 @@ pub fn reusable_chunks(chunks: &[Range<Offset>], offsets: &Range<Offset>, is_com
     first..first + if is_compacted { 0 } else { chunks[first..].iter().take_while(continues).count() }
 }
 
+/// Returns the parts of `offsets` outside of those that another backup has.
+pub fn uncovered(offsets: &[Range<Offset>], covered: &Range<Offset>) -> Vec<Range<Offset>> {
+    if covered.is_empty() {
+        return offsets.to_vec();
+    }
+    let around =
+        |range: &Range<Offset>| [range.start..range.end.min(covered.start), range.start.max(covered.end)..range.end];
+    offsets.iter().flat_map(around).filter(|range| !range.is_empty()).collect()
+}
+
 /// The transaction markers of one partition.
 #[derive(Debug, Default)]
 pub struct Markers {

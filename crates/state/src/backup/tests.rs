@@ -133,3 +133,14 @@ fn repartition_topics_are_known_by_their_names() {
     let others = ["app-counts-changelog", "orders-topic", "news-subscription-events"];
     assert_eq!(others.map(super::copy::is_repartition_topic), [false; 3]);
 }
+
+#[test]
+fn another_backup_covers_only_its_own_offsets() {
+    let offsets = [0..4, 6..9];
+    assert_eq!(super::uncovered(&offsets, &(2..7)), [0..2, 7..9]);
+    assert_eq!(super::uncovered(&offsets, &(1..2)), [0..1, 2..4, 6..9]);
+    assert_eq!(super::uncovered(&offsets, &(0..9)), []);
+    for covered in [2..2, 4..6, 9..20] {
+        assert_eq!(super::uncovered(&offsets, &covered), offsets);
+    }
+}
