@@ -117,6 +117,7 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
                 listeners: Arc::clone(&listeners),
             },
             configs: ConfigApis {
+                table_writers: Default::default(),
                 storage: Arc::clone(&base.storage),
                 config: Arc::clone(config),
                 live: Arc::clone(live),

@@ -1,4 +1,4 @@
-//! Lets tables catch up before their topics are deleted.
+//! Lets tables catch up before their topics are deleted, or they are switched off.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use chronik_state::ids::{Offset, TopicId};
 use chronik_state::metadata::Topic;
 use chronik_state::table::{Phase, TopicEnds};
 use futures_util::{StreamExt, stream};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::requests::Request;
 use crate::tables::Tables;
@@ -16,6 +16,7 @@ use crate::tables::Tables;
 const ENDS_TIMEOUT: Duration = Duration::from_millis(750);
 /// Below level 13, producers that go on would never let the table catch up.
 const ROUNDS_MAX: usize = 3;
+const LEADER_POLL: Duration = Duration::from_millis(100);
 const PARALLEL_TOPICS: usize = 64;
 
 impl Tables {
@@ -24,6 +25,27 @@ impl Tables {
         let deadline = turns_end + ENDS_TIMEOUT;
         let drains = Vec::from_iter(topics.iter().map(|topic| self.drain_one(topic, turns_end, deadline)));
         stream::iter(drains).buffer_unordered(PARALLEL_TOPICS).collect().await
+    }
+
+    /// Waits until the tables of these topics have their records, also across an election. The caller limits the time.
+    pub async fn await_records(&self, names: &[String]) {
+        let waits = Vec::from_iter(names.iter().map(|name| self.await_records_of(name)));
+        stream::iter(waits).buffer_unordered(PARALLEL_TOPICS).collect().await
+    }
+
+    async fn await_records_of(&self, name: &str) {
+        let enabled = || {
+            let image = self.handles.metadata.image();
+            image.topic(name).filter(|_| image.tables().is_enabled(name)).cloned()
+        };
+        while let Some(topic) = enabled() {
+            let has_leaders = self.source.offsets(&topic, OffsetQuery::LATEST).await.iter().all(Result::is_ok);
+            self.catch_up(&topic).await;
+            if has_leaders {
+                return;
+            }
+            sleep(LEADER_POLL).await;
+        }
     }
 
     async fn drain_one(&self, topic: &Topic, turns_end: Instant, deadline: Instant) -> (TopicId, Vec<Option<Offset>>) {

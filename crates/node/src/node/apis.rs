@@ -82,6 +82,7 @@ fn families(
             listeners: Arc::clone(&kafka.listeners),
         },
         configs: ConfigApis {
+            table_writers: Default::default(),
             storage: Arc::clone(&runtime.storage),
             config: Arc::clone(&runtime.config),
             live: Arc::clone(&runtime.live),

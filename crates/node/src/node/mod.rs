@@ -252,6 +252,7 @@ impl Node {
             tables: Arc::downgrade(&tables),
         };
         let _ = dispatcher_handles.families.topics.readers.set(Box::new(readers.clone()));
+        let _ = dispatcher_handles.families.configs.table_writers.set(Box::new(readers.clone()));
         let _ = dispatcher_handles.families.configs.reached_limits.set(Box::new(move || limits.reached()));
         let _ =
             dispatcher_handles.families.transactions.restore_outcome.set(Box::new(move || restore_faults.outcome()));

@@ -1,4 +1,5 @@
-//! Lets DeleteTopics wait for the journal and the tables (ADR 0089), and DeleteRecords and a stop for the journal (ADR 0107).
+//! Lets DeleteTopics wait for the journal and the tables (ADR 0089), DeleteRecords and a stop for the journal (ADR 0107), and the
+//! config APIs for the tables that they switch off.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -9,6 +10,7 @@ use chronik_client::{Cluster, To};
 use chronik_controller::client::ClusterClient;
 use chronik_controller::metadata::Metadata;
 use chronik_journal::{Journal, LAST_POINT_TIMEOUT_IN_CLUSTER, warn_of_last_point};
+use chronik_kafka::api::configs::TableWriters;
 use chronik_kafka::api::topics::TopicReaders;
 use chronik_kafka::journal::JournalService;
 use chronik_kafka::net::server::SocketServer;
@@ -50,6 +52,16 @@ impl TopicReaders for Readers {
             match topics.iter().all(|topic| topic.is_closed()) {
                 true => self.drain_closed(&topics, began + wait / 2, began + wait).await,
                 false => self.drain_open(&topics, began + wait).await,
+            }
+        })
+    }
+}
+
+impl TableWriters for Readers {
+    fn catch_up(&self, topics: Vec<String>, wait: Duration) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(tables) = self.tables.upgrade() {
+                let _ = timeout_at(Instant::now() + wait, tables.await_records(&topics)).await;
             }
         })
     }

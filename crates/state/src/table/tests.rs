@@ -270,6 +270,24 @@ fn a_stop_or_missed_offsets_outlast_the_topic_and_the_switch() {
 }
 
 #[test]
+fn a_table_that_is_switched_off_counts_what_it_lacks_of_a_deleted_topic() {
+    let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: "t".into() };
+    let off = applied(
+        image_with_table(),
+        &[Record::Config(ConfigRecord { resource, name: TABLE_CONFIG.into(), value: None })],
+    );
+    assert!(off.has_readers(off.topic("t").unwrap(), false));
+    let missed = |ends: TopicEnds| {
+        let mut deletion = vec![Record::RemoveTopic(RemoveTopicRecord { topic_id: LOG.topic })];
+        off.add_deletion_of_tables(&mut deletion, &ends);
+        let table = Table::clone(applied(off.clone(), &deletion).tables().table("t").unwrap());
+        table.lacks_deleted_topic().then_some(table.missed_offsets())
+    };
+    let ends = |end| TopicEnds::from([(LOG.topic, vec![Some(end)])]);
+    assert_eq!([missed(ends(7)), missed(ends(9)), missed(TopicEnds::new())], [None, Some(2), None]);
+}
+
+#[test]
 fn a_deleted_topic_is_a_trouble_of_a_table_that_is_behind_until_it_is_acknowledged() {
     let table = Table::clone(image_with_table().tables().table("t").unwrap());
     let missed = |ends: &[_]| table.after_deletion(LOG.topic, ends).map(|after| after.head.totals.missed_offsets);

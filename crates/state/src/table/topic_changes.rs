@@ -31,6 +31,11 @@ impl Table {
         self.has_trouble(Kind::DeletedTopic)
     }
 
+    /// Returns whether the table has the rows of this topic, or none yet. It may be switched off.
+    pub(crate) fn belongs_to(&self, topic_id: TopicId) -> bool {
+        self.phase != Phase::Deleting && (self.head.topic_id == topic_id || self.head.sequence == 0)
+    }
+
     /// Returns whether a running writer has found no key in several partitions.
     pub(super) fn has_one_partition_per_key(&self) -> bool {
         let totals = &self.head.totals;
@@ -112,13 +117,18 @@ impl Image {
             let Record::RemoveTopic(removed) = record else { return None };
             let topic = self.topic_by_id(removed.topic_id)?;
             let table = self.tables().table(&topic.name).filter(|table| table.phase != Phase::Deleting)?;
+            let has_ends = ends.contains_key(&topic.id);
             let mut ends = ends.get(&topic.id).cloned().unwrap_or_default();
             ends.resize(topic.partitions.len(), None);
             let lacked = if table.phase == Phase::Stopped { "was stopped" } else { "had missed offsets" };
             let earlier = || table.has_open_loss().then(|| table.without_topic(lacked));
-            let lacking = table.after_deletion(topic.id, &ends).or_else(earlier);
-            let mut kept =
-                lacking.filter(|_| self.tables().is_enabled(&topic.name)).unwrap_or_else(|| Table::clone(table));
+            let lacking = if self.tables().is_enabled(&topic.name) {
+                table.after_deletion(topic.id, &ends).or_else(earlier)
+            } else {
+                // It may have been behind when it was switched off, and a client may have done that by mistake.
+                table.after_deletion(topic.id, &ends).filter(|_| has_ends && table.belongs_to(topic.id))
+            };
+            let mut kept = lacking.unwrap_or_else(|| Table::clone(table));
             // The key scope ends with its topic, and the rows that it has accepted stay so.
             if table.head.topic_id == topic.id {
                 kept.head.totals.stale_rows = table.stale_rows(KeyScope::of(&topic.configs));

@@ -13,8 +13,8 @@ use chronik_wire::messages::alter_configs_response::AlterConfigsResourceResponse
 use chronik_wire::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use chronik_wire::{StrBytes, message};
 
-use super::ConfigApis;
 use super::store_reload::Stores;
+use super::{ConfigApis, table_switch};
 use crate::api::configs::resources::{alterable, merge, tell_without_effect};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
@@ -38,6 +38,7 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
         }
     }
     let command = AlterConfigs { resources, validate_only: body.validate_only };
+    Box::pin(table_switch::before_replacement(request.apis, &command)).await;
     let metadata = &request.apis.metadata;
     let altered = metadata.submit_at(request.thread(), |controller, offset| controller.alter_configs(&command, offset)).await;
     let results = merge(refused, altered);

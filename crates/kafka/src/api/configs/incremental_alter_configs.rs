@@ -16,7 +16,7 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 use rustc_hash::FxHashSet;
 
 use super::store_reload::Stores;
-use super::{ConfigApis, broker_loggers};
+use super::{ConfigApis, broker_loggers, table_switch};
 use crate::api::configs::resources::resource::BROKER_LOGGER;
 use crate::api::configs::resources::{alterable, merge, tell_without_effect};
 use crate::errors::{BadRequest, Failure};
@@ -61,6 +61,7 @@ async fn alter_stored(request: &Request<'_, ConfigApis>, items: &[&AlterConfigsR
         }
     }
     let command = IncrementalAlterConfigs { resources, validate_only };
+    Box::pin(table_switch::before_changes(request.apis, &command)).await;
     let metadata = &request.apis.metadata;
     let altered = metadata.submit_at(request.thread(), |controller, offset| controller.incremental_alter_configs(&command, offset)).await;
     let results = merge(refused, altered);

@@ -18,6 +18,7 @@ pub(crate) mod list_config_resources;
 pub(crate) mod resources;
 mod spelling;
 mod store_reload;
+mod table_switch;
 
 use std::sync::{Arc, OnceLock};
 
@@ -33,6 +34,7 @@ use chronik_state::health::Limit;
 use crate::listeners::ClientListeners;
 use crate::loggers::LogLevels;
 use crate::protections::ProtectionMonitor;
+pub use table_switch::TableWriters;
 
 /// The parts that the handlers of the config and quota APIs use.
 pub struct ConfigApis {
@@ -58,6 +60,8 @@ pub struct ConfigApis {
     pub schema_failure: Arc<dyn Fn() -> Option<String> + Send + Sync>,
     /// Returns the limits that the node has reached. It is set before the first request.
     pub reached_limits: OnceLock<Box<dyn Fn() -> Vec<Limit> + Send + Sync>>,
+    /// The node sets it once it has created its tables.
+    pub table_writers: OnceLock<Box<dyn TableWriters>>,
     /// The log filter of the process. It is set before the first request, unless the node runs inside a test.
     pub log_levels: OnceLock<Arc<dyn LogLevels>>,
 }

@@ -19,6 +19,7 @@ use chronik_wire::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use super::TopicApis;
+use crate::api::common::tables::reader_wait;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::quota::mutations::Mutations;
@@ -176,7 +177,7 @@ async fn delete(
         return refused(Failure { code, message: Some(text) });
     }
     let (apis, has_journal) = (request.apis, request.apis.has_journal());
-    let drained = apis.drain(open_with_readers(apis, keys), apis.deletion_wait()).await.unwrap_or_default();
+    let drained = apis.drain(open_with_readers(apis, keys), reader_wait(&apis.config)).await.unwrap_or_default();
     let submitted = apis.metadata.submit(request.thread(), |controller| {
         let mut decision = mutations.limit(controller, controller.delete_topics(keys));
         controller.image().close_before_removal(&mut decision.records, has_journal);
@@ -191,7 +192,7 @@ async fn delete(
     let closed = Vec::from_iter(results.iter().flatten().filter_map(|topic| image.topic_by_id(topic.id)).cloned());
     let removal = match closed.is_empty() {
         true => Ok(()),
-        false => apis.remove_closed(request.thread(), closed, apis.deletion_wait()).await.map_err(Failure::from),
+        false => apis.remove_closed(request.thread(), closed, reader_wait(&apis.config)).await.map_err(Failure::from),
     };
     let results = results.into_iter().map(|result| match result {
         Ok(topic) if image.topic_by_id(topic.id).is_some() => removal.clone().map(|()| topic),

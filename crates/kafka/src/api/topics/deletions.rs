@@ -14,8 +14,6 @@ use tracing::{debug, warn};
 
 use super::TopicApis;
 
-/// The wait of a request on a single node. In a cluster, the node that has forwarded it must get its response in time.
-const WAIT: Duration = Duration::from_secs(6);
 /// The wait without a request. A new writer of the journal first watches its predecessor.
 const ABANDONED_WAIT: Duration = Duration::from_secs(30);
 const ABANDONED_POLL: Duration = Duration::from_secs(1);
@@ -40,12 +38,6 @@ impl TopicApis {
 
     pub(super) fn has_journal(&self) -> bool {
         self.readers.get().is_some_and(|readers| readers.has_journal())
-    }
-
-    /// Returns the time for which a request waits for the readers.
-    pub(super) fn deletion_wait(&self) -> Duration {
-        let cluster = self.config.cluster.as_ref();
-        cluster.map_or(WAIT, |cluster| WAIT.min(Duration::from_millis(cluster.rpc_timeout_ms * 3 / 5)))
     }
 
     /// Returns none if the node stops.

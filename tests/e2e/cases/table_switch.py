@@ -1,0 +1,44 @@
+"""A table takes the records of its last interval before it is switched off."""
+
+from confluent_kafka.admin import ConfigResource
+from harness import commands
+from harness.context import equal
+from harness.registry import case
+from harness.status import wait_for_problem
+from harness.tables import WAIT_S, send, single_node, until
+
+OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
+HOURLY = {"chronik.table": "append", "chronik.table.interval.ms": "3600000"}
+
+
+@case(**OWN)
+def a_table_has_the_records_from_before_it_was_switched_off(cx):
+    node = single_node(cx)
+
+    def replace_configs(topic):
+        for altered in cx.admin().alter_configs([ConfigResource("topic", topic, set_config={"retention.ms": "-1"})]).values():
+            altered.result(WAIT_S)
+
+    for switch_off in (
+        lambda topic: commands.run(cx, "topic", "set", topic, "chronik.table=none"),
+        lambda topic: commands.run(cx, "topic", "set", topic, "--unset", "chronik.table"),
+        replace_configs,
+    ):
+        topic = cx.topic()
+        send(cx, topic, [(None, "first")])
+        commands.run(cx, "topic", "set", topic, *(f"{name}={value}" for name, value in HOURLY.items()))
+        until(node, topic, rows=1)
+        send(cx, topic, [(None, "later")] * 9)
+        switch_off(topic)
+        equal(until(node, topic, state="off")["rows"], 10)
+
+
+@case(**OWN)
+def a_table_that_could_not_catch_up_reports_the_deletion_of_its_topic(cx):
+    node = single_node(cx, url=f"file://{cx.directory.resolve() / 'missing'}")
+    send(cx, topic := cx.topic(configs=HOURLY), [(None, "value")] * 3)
+    until(node, topic, state="waiting")
+    commands.run(cx, "topic", "set", topic, "chronik.table=none")
+    assert "lacks records" in commands.run(cx, "topic", "delete", topic, "--yes").error
+    until(node, topic, missed_offsets=3)
+    wait_for_problem(cx, "INCOMPLETE_TABLES")
