@@ -33,9 +33,8 @@ pub(crate) fn run(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
     // Only warnings: the disks may be mounted later, or be closed to this user.
     directories().for_each(|directory| print::problems(read_only(directory).as_slice()));
     for what in chronik_node::unusable_directories(&loaded.node) {
-        print::problems(&[
-            Problem::warning(Code::Disk, what).fix("mount the disk, or correct `data_dirs` (docs/operate/disks.md)")
-        ]);
+        print::problems(&[Problem::warning(Code::Disk, what)
+            .fix("mount the disk, or correct `data_dirs` or `wal_dir` (docs/operate/disks.md)")]);
     }
     print::problems(&crate::mounts::Mounts::examine(&loaded.node, loaded.file.as_deref()).warnings());
     let notes = [loaded.detected_id().map(|text| format!("note: {text}")), members_note(&loaded)];

@@ -21,7 +21,7 @@ use chronik_state::stores::{FIRST_STORE_ID, KnownStore, Label, Ledger, OnlineSto
 use parking_lot::Mutex;
 use thiserror::Error;
 
-pub use self::open::{Opening, Prepare, check_data_dir, check_new_node, known_paths};
+pub use self::open::{Opening, Prepare, check_data_dir, check_new_node, is_blank, known_paths};
 use self::witness::Witness;
 pub use self::witness::open_first;
 use crate::disk::{BLOCK_BYTES, Disk, DiskCalls, DiskSpace};
@@ -287,11 +287,11 @@ impl Directories {
         let awaited = self.awaited.lock();
         let unlisted = awaited.iter().filter(|path| self.offline.iter().all(|(listed, _)| listed != *path));
         let unlisted = unlisted.map(|path| {
-            let suffix = if self.open.iter().any(|open| open.path == *path) { " (replaced)" } else { "" };
-            (
-                format!("{}{suffix}", path.display()),
-                "its disk is gone, and has replicas that are not rebuilt".to_owned(),
-            )
+            let (suffix, cause) = match self.open.iter().any(|open| open.path == *path) {
+                true => (" (replaced)", "is gone"),
+                false => ("", "is not among data_dirs"),
+            };
+            (format!("{}{suffix}", path.display()), format!("its disk {cause}, and has replicas that are not rebuilt"))
         });
         self.offline.iter().map(|(path, reason)| (path.display().to_string(), reason.clone())).chain(unlisted).collect()
     }

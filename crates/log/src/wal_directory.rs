@@ -60,6 +60,22 @@ pub fn find_wal_directory(
     Ok(log.directory(data_directory))
 }
 
+/// Returns the directory that the node used last for its write-ahead log, if neither that nor one of `candidates` has the log.
+///
+/// # Errors
+/// A marker cannot be read.
+pub fn missing_wal_directory(
+    disk: &dyn Disk,
+    data_directory: &Path,
+    candidates: &[PathBuf],
+) -> Result<Option<PathBuf>, StorageError> {
+    let Some(Place::External { id, .. }) = Location::read(disk, data_directory)?.map(|location| location.log) else {
+        return Ok(None);
+    };
+    let path = find_wal_directory(disk, data_directory, candidates)?;
+    Ok((!has_id(disk, &path, id)?).then_some(path))
+}
+
 impl WalDirectory {
     /// Finds the log of the data directory, which the caller has locked.
     pub(crate) fn find(disk: &dyn Disk, options: &StorageOptions, seed: u64) -> Result<Self, StorageError> {

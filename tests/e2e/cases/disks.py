@@ -192,6 +192,7 @@ def only_an_operator_gives_up_the_last_copies_of_a_replaced_disk(cx):
     shutil.rmtree(second)
     second.mkdir()
     (second / "accept-disk").touch()
+    assert "(replaced) would be offline" in config_warnings(cx, node)
     wait_for_offline(node.start(), topic, placed["second"])
     wait_for_status(cx, f"{second} (replaced) of node 1 is offline")
     commands.run(cx, "cluster", "elect", "--unclean", "--topic", topic, code=commands.REFUSED)
@@ -200,6 +201,22 @@ def only_an_operator_gives_up_the_last_copies_of_a_replaced_disk(cx):
     equal(joined_values(cx, topic, 4), [b"b" if index in placed["second"] else b"ab" for index in range(4)])
     equal(layout(node, topic), placed)
     commands.run(cx, "cluster", "status")
+
+
+def config_warnings(cx, node):
+    check = ["config", "check", "--config", node.directory / "chronik.toml", "--data-dir", node.data_dir]
+    return " ".join(commands.run(cx, *check, bootstrap=False).error.split())
+
+
+@case(fresh=True, only_chronik=True)
+def the_check_of_a_file_misses_the_write_ahead_log(cx):
+    wal_dir = cx.directory / "wal"
+    node = cx.new_broker("node", storage={"wal_dir": str(wal_dir)})
+    node.start().stop()
+    assert "would not start" not in config_warnings(cx, node)
+    wal_dir.rename(cx.directory / "old")
+    wal_dir.mkdir()
+    assert "lacks the write-ahead log" in config_warnings(cx, node)
 
 
 class SmallSecondDisk(Chronik):
@@ -242,6 +259,43 @@ def the_space_in_the_status_is_that_for_replicas(cx):
     node = cx.end_with_case(SmallSecondDisk(cx.directory / "node", storage={"disk_reserve": "32MiB"}))
     start_with_records(cx, node, "second")
     wait_for_status(cx, "% of 64")
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def the_status_shows_the_fullest_disk(cx):
+    node = cx.end_with_case(SmallSecondDisk(cx.directory / "node", storage={"disk_reserve": "1MiB", "wal_file_size": "4MiB"}))
+    _, _, (_, second) = start_with_records(cx, node, "data", "second")
+    disk = f"/proc/{node.pid}/root{second}"
+    subprocess.run(["fallocate", "-l", str(shutil.disk_usage(disk).free - (1 << 19)), f"{disk}/filler"], check=True)
+    wait_for_status(cx, "fullest 99 %")
+    equal(commands.document(cx, "cluster", "status", code=None)["nodes"][0]["fullest_disk"]["directory"], str(second))
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def the_status_shows_a_data_directory_that_only_keeps_its_replicas(cx):
+    node = cx.new_broker("node", storage={"disk_reserve": "1MiB", "wal_file_size": "4MiB"})
+    if not frozen.available():
+        raise Skipped("needs root and loop devices")
+    for path in node.data_dir, node.directory / "second":
+        frozen.HangingDisk(path)
+    start_with_records(cx, node, "data")
+    node.stop()
+    give(node, "second")
+    subprocess.run(["fallocate", "-l", str(shutil.disk_usage(node.data_dir).free * 3 // 4), node.data_dir / "filler"], check=True)
+    node.start()
+    equal(commands.document(cx, "cluster", "status", code=None)["nodes"][0]["fullest_disk"]["directory"], str(node.data_dir))
+
+
+@case(fresh=True, only_chronik=True)
+def a_disk_that_is_left_out_of_the_file_is_not_called_gone(cx):
+    node = cx.new_broker("node")
+    _, _, (_, second, _) = start_with_records(cx, node, "data", "second", "third")
+    node.stop()
+    give(node, "data", "third")
+    node.start()
+    wait_for_status(cx, f"{second} of node 1 is offline: its disk is not among data_dirs")
 
 
 @breadth

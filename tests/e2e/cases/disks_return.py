@@ -382,3 +382,18 @@ def a_move_deletes_no_replica_for_one_on_a_hanging_disk(cx):
     finally:
         disk.thaw()
     assert "on node 3 does not answer" in refused.error, refused
+
+
+@case(**OWN)
+def a_replaced_disk_has_to_be_mounted(cx):
+    node = cx.new_broker("node", storage={"disk_reserve": "32MiB"})
+    disk = disk_at(node.directory / "second")
+    _, _, (_, second) = start_with_records(cx, node, "data", "second")
+    node.stop()
+    disk.let_go()
+    for name in "accept-disk", "accept-disk.txt":
+        (second / name).touch()
+        assert_refused(node, f"no disk is mounted at {second}", "the word `unmounted`")
+    equal(sorted(map(str, contents(second))), ["accept-disk", "accept-disk.txt"])
+    (second / "accept-disk").write_text("Unmounted\r\n", encoding="utf-16")
+    wait_for_log(node.start(), "A later mount would hide its records")

@@ -181,7 +181,10 @@ fn partitions(health: &Health, wide: bool) -> String {
 
 fn disk(own: &Own) -> Option<String> {
     let (total, free) = (own.disk_total_bytes.filter(|total| *total > 0)?, own.disk_free_bytes?);
-    Some(format!("{} % of {}", total.saturating_sub(free).saturating_mul(100) / total, bytes(total)))
+    let percent = |total: u64, free: u64| total.saturating_sub(free).saturating_mul(100) / total;
+    let fullest =
+        own.fullest_disk.as_ref().map(|disk| format!(", fullest {} %", percent(disk.total_bytes, disk.free_bytes)));
+    Some(format!("{} % of {}{}", percent(total, free), bytes(total), fullest.unwrap_or_default()))
 }
 
 fn memory(own: &Own) -> Option<String> {

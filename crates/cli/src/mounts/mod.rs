@@ -15,7 +15,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use chronik_config::{Code, Problem};
 use chronik_log::Identity;
-use chronik_log::directories::known_paths;
+use chronik_log::directories::{is_blank, known_paths};
 use chronik_log::disk::RealDisk;
 use chronik_node::{Config, Observer};
 use chronik_state::stores::{DataDisk, DiskFacts, MountEvidence, Unmounted, UnmountedUse};
@@ -26,6 +26,8 @@ use self::notes::Notes;
 
 /// With this file in a directory, an operator lets the node use it on the disk where it lies now.
 const ACCEPT: &str = "accept-disk";
+/// In that file, it lets a known directory of `data_dirs` begin anew without its disk.
+const WITHOUT_DISK: &str = "unmounted";
 /// A directory that takes longer is on a disk that hangs, and so is mounted.
 const EXAMINED_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -118,7 +120,13 @@ impl Mounts {
         for directory in &self.directories {
             directory.mounted.iter().for_each(|mount_point| self.notes.add(mount_point));
             let accepted = Vec::from_iter(directory.missing.iter().filter(|(_, found)| found.is_accepted));
-            accepted.iter().for_each(|(mount_point, _)| self.notes.remove(mount_point));
+            for (mount_point, _) in &accepted {
+                let (path, shown) = (directory.path.display(), mount_point.display());
+                warn!(
+                    "no disk is mounted at {shown}, and {ACCEPT} lets {path} lie on the disk below. A later mount would hide its records"
+                );
+                self.notes.remove(mount_point);
+            }
             let data_disk = directory.data_disk.as_ref();
             if let Some((mount_point, disk)) = data_disk.filter(|(_, disk)| !disk.is_empty || disk.is_accepted) {
                 let facts = if disk.is_empty { DiskFacts::default() } else { disk.found };
@@ -208,6 +216,10 @@ impl Mounts {
                 MountEvidence::SystemTable => "/etc/fstab lists a disk there",
             };
             let fix = match verdict {
+                UnmountedUse::Refused if found.is_accepted => format!(
+                    "mount the new disk, and create the directory with {ACCEPT} there. Only if it is meant to lie on the disk \
+                     below, write the word `{WITHOUT_DISK}` into {path}/{ACCEPT} (docs/operate/disks.md)"
+                ),
                 UnmountedUse::Refused => format!(
                     "mount that disk. Only if the directory is meant to lie on the disk below, create the file \
                      {path}/{ACCEPT} (docs/operate/disks.md)"
@@ -253,9 +265,10 @@ impl Examined {
             let is_known_store = is_further_store && known_paths(&RealDisk, data_dir).contains(&path);
             let found = Unmounted {
                 evidence,
-                is_empty: is_empty(&path),
+                is_empty: if is_known_store { is_blank(&RealDisk, &path) } else { is_empty(&path) },
                 is_known_store,
                 is_accepted: path.join(ACCEPT).exists(),
+                is_missing_disk_accepted: fs::read(path.join(ACCEPT)).is_ok_and(|text| names_missing_disk(&text)),
             };
             missing.push((above.to_owned(), found));
         }
@@ -284,6 +297,11 @@ fn has_disk(directory: &Path) -> Option<bool> {
         Ok(own) => Some(own != device(directory.parent()?).ok()?),
         Err(error) => (error.kind() == std::io::ErrorKind::NotFound).then_some(false),
     }
+}
+
+/// Editors add line ends, a byte order mark, or the zeros of UTF-16.
+fn names_missing_disk(text: &[u8]) -> bool {
+    text.iter().filter(|byte| byte.is_ascii_alphabetic()).map(u8::to_ascii_lowercase).eq(WITHOUT_DISK.bytes())
 }
 
 fn is_empty(directory: &Path) -> bool {

@@ -792,7 +792,7 @@ pub(crate) const DISK_FULL_ETA: Metric = Metric {
     unit: SECONDS,
     help: "Estimated time until the node rejects produce requests because of low disk space \
            (`storage.disk_reserve`), based on earlier scrapes within the last half hour; +Inf if free space is not \
-           shrinking.",
+           shrinking, and in the first five minutes of scrapes.",
     ..gauge("chronik_disk_full_eta_seconds")
 };
 pub(crate) const RECORDS_LOST: Metric = Metric {

@@ -1,4 +1,4 @@
-//! Finds the faults of a node's directories in its answer to DescribeLogDirs.
+//! Finds the faults of a node's directories, and the fullest one, in its answer to DescribeLogDirs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +10,10 @@ use chronik_client::messages::describe_log_dirs_response::DescribeLogDirsTopic;
 use chronik_client::no_space::has_no_space;
 use chronik_client::offline_reason::offline_reason;
 use chronik_client::old_copies::old_copies;
+use chronik_client::repeated_space::repeats_space;
 use chronik_state::health::{DirectoryFault, LostRecords, Shortage};
 
-use super::gather::Own;
+use super::gather::{DiskUse, Own};
 
 /// `led` has the partitions that the node leads. The shortage of a node with one directory is that of the node.
 pub(super) fn add_faults(own: &mut Own, response: &DescribeLogDirsResponse, led: &BTreeMap<String, Vec<i32>>) {
@@ -59,6 +60,28 @@ pub(super) fn add_faults(own: &mut Own, response: &DescribeLogDirsResponse, led:
         let lost = LostRecords::ALL.into_iter().find(|lost| lost.file() == file)?;
         Some((data_dir.to_owned(), DirectoryFault::LostRecords(lost)))
     }));
+}
+
+/// Returns the fullest disk with replicas or for new ones, unless it is as full as the `sums` of total and free bytes. These leave
+/// out a `data_dir` that takes no new replicas.
+pub(super) fn fullest_disk(response: &DescribeLogDirsResponse, sums: Option<(u64, u64)>) -> Option<DiskUse> {
+    let used_percent = |total_bytes: u64, free_bytes: u64| {
+        total_bytes.saturating_sub(free_bytes).saturating_mul(100).checked_div(total_bytes)
+    };
+    let disks = response.results.iter().filter_map(|result| {
+        let is_used = !repeats_space(&result.unknown_tagged_fields)
+            || result.topics.iter().any(|topic| !topic.partitions.is_empty());
+        let (total_bytes, free_bytes) =
+            (u64::try_from(result.total_bytes).ok()?, u64::try_from(result.usable_bytes).ok()?);
+        (result.error_code == 0 && is_used).then(|| DiskUse {
+            directory: result.log_dir.to_string(),
+            total_bytes,
+            free_bytes,
+        })
+    });
+    let of_sums = sums.and_then(|(total_bytes, free_bytes)| used_percent(total_bytes, free_bytes));
+    let of_disk = |disk: &DiskUse| used_percent(disk.total_bytes, disk.free_bytes);
+    disks.max_by_key(of_disk).filter(|disk| of_disk(disk) > of_sums)
 }
 
 /// Returns the partitions in a directory, without those that are still moving there.

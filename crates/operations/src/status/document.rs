@@ -75,6 +75,9 @@ fn node_json(found: &Found, health: &Health, node: &NodeHealth, lag_records: Opt
         "log_bytes": own.map(|own| own.log_bytes),
         "disk_total_bytes": own.and_then(|own| own.disk_total_bytes),
         "disk_free_bytes": own.and_then(|own| own.disk_free_bytes),
+        "fullest_disk": own.and_then(|own| own.fullest_disk.as_ref()).map(|disk| {
+            json!({"directory": disk.directory, "total_bytes": disk.total_bytes, "free_bytes": disk.free_bytes})
+        }),
         "memory_budget_bytes": own.and_then(|own| own.memory_budget_bytes),
         "memory_used_bytes": own.and_then(|own| own.memory_used_bytes),
     })

@@ -111,11 +111,20 @@ pub struct Member {
     pub thread_silent_ms: Option<u64>,
 }
 
+/// The space of the disk of one directory.
+pub struct DiskUse {
+    pub directory: String,
+    pub total_bytes: u64,
+    pub free_bytes: u64,
+}
+
 /// What a node says of itself.
 #[derive(Default)]
 pub struct Own {
     pub disk_total_bytes: Option<u64>,
     pub disk_free_bytes: Option<u64>,
+    /// Of a node whose replicas have several disks, if the sums hide it.
+    pub fullest_disk: Option<DiskUse>,
     /// Free space that its configuration reserves on that disk, if it reports it.
     pub disk_reserve_bytes: Option<u64>,
     /// None with several directories, where it counts for `data_dir` only.
@@ -564,6 +573,7 @@ async fn ask_own(
         };
         own.disk_total_bytes = online().filter_map(|result| known(result.total_bytes)).reduce(u64::saturating_add);
         own.disk_free_bytes = online().filter_map(|result| known(result.usable_bytes)).reduce(u64::saturating_add);
+        own.fullest_disk = super::directories::fullest_disk(response, own.disk_total_bytes.zip(own.disk_free_bytes));
         // The first directory is `data_dir`, which also counts as cordoned if it takes no replicas.
         let working = Vec::from_iter(response.results.iter().filter(|result| result.error_code == 0));
         let has_disk = working.len() > 1 || response.results.len() == 1;

@@ -23,6 +23,8 @@ pub struct Unmounted {
     pub is_known_store: bool,
     /// An operator has allowed the directory as it is.
     pub is_accepted: bool,
+    /// That consent names the missing disk. For a known store it may otherwise mean only that a new disk is empty.
+    pub is_missing_disk_accepted: bool,
 }
 
 /// The consequence for a start.
@@ -38,6 +40,9 @@ impl Unmounted {
     /// Judges the directory.
     pub fn judge(&self) -> UnmountedUse {
         match self.evidence {
+            _ if self.is_known_store && self.is_accepted && self.is_empty && !self.is_missing_disk_accepted => {
+                UnmountedUse::Refused
+            }
             // The ledger keeps such a store offline, and the node runs with its other disks.
             _ if self.is_accepted || self.is_known_store => UnmountedUse::Allowed,
             MountEvidence::SystemTable if !self.is_empty => UnmountedUse::Doubtful,
@@ -139,6 +144,7 @@ mod tests {
             is_empty: true,
             is_known_store: false,
             is_accepted: false,
+            is_missing_disk_accepted: false,
         };
         let listed = Unmounted { evidence: MountEvidence::SystemTable, ..bare };
         for refused in [bare, listed, Unmounted { is_empty: false, ..bare }] {
@@ -147,5 +153,8 @@ mod tests {
             assert_eq!(Unmounted { is_known_store: true, ..refused }.judge(), UnmountedUse::Allowed);
         }
         assert_eq!(Unmounted { is_empty: false, ..listed }.judge(), UnmountedUse::Doubtful);
+        let replaced = Unmounted { is_known_store: true, is_accepted: true, ..bare };
+        assert_eq!(replaced.judge(), UnmountedUse::Refused);
+        assert_eq!(Unmounted { is_missing_disk_accepted: true, ..replaced }.judge(), UnmountedUse::Allowed);
     }
 }

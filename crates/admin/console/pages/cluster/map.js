@@ -26,6 +26,7 @@ import { Card, loaded } from "../../ui/page.js";
  * @property {number | null} log_bytes
  * @property {number | null} disk_total_bytes
  * @property {number | null} disk_free_bytes
+ * @property {{ total_bytes: number, free_bytes: number } | null} fullest_disk
  */
 
 /** @typedef {{ name: string, nodes: number[], round_trips_us: Record<string, number> }} Site */

@@ -193,10 +193,13 @@ function problemList(problems) {
 
 /** @param {Node[]} nodes */
 function nodeTable(nodes) {
-  const disk = (/** @type {Node} */ { disk_total_bytes: total, disk_free_bytes: free }) => {
+  const disk = (/** @type {Node} */ node) => {
+    const total = node.fullest_disk?.total_bytes ?? node.disk_total_bytes;
+    const free = node.fullest_disk?.free_bytes ?? node.disk_free_bytes;
     if (!total || free === null) return UNKNOWN;
     const used = 1 - free / total;
-    return html`${bytes(free)} free <${Meter} fraction=${used} tone=${used > 0.9 ? "warning" : "info"} />`;
+    const text = `${bytes(free)} free${node.fullest_disk ? " on the fullest" : ""}`;
+    return html`${text} <${Meter} fraction=${used} tone=${used > 0.9 ? "warning" : "info"} />`;
   };
   return table("Nodes", nodes, [
     { title: "Node", cell: (node) => html`<strong>${node.id}</strong>` },
