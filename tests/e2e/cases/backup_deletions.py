@@ -451,5 +451,6 @@ def a_backup_after_a_compaction_by_mistake_stands_for_no_deleted_one(cx):
 
     eventually(is_compacted, "compaction leaves the last record of the key", 90)
     commands.run(cx, "topic", "set", topic, "cleanup.policy=delete")
+    produce_all(producer, topic, [(b"later", bytes(1000))] * 200)
     backups("create", "--full")
     assert "no other backup" in backups.run("delete", whole, "--dry-run").error

@@ -68,7 +68,8 @@ def the_pin_of_an_abandoned_restore_is_reported_and_ends_after_a_day(cx):
     os.utime(journal.store.path / pin, (time.time() - 25 * 3600,) * 2)
     wait_for_expiry(cx, journal)
     equal([problem for problem in journal.status().get("problems", []) if problem["code"] == "BACKUP_NOT_EXPIRED"], [])
-    assert "has expired" in Backups(other, journal.store).run(*restore, code=NOT_FOUND).error
+    ended = Backups(other, journal.store).run(*restore, code=None)
+    assert ended.code and "its point has expired" in " ".join(ended.error.split()), ended
 
 
 @breadth
@@ -121,11 +122,12 @@ def the_points_before_a_pinned_one_expire(cx):
     cx.topic(name="busy")
     wait_for_bases(cx, store, lambda seen: len(seen) > 3, "bases follow")
     journal.wait()
-    cx.broker.stop()
-    first, pinned = min(store.keys(MANIFESTS)), journal.head()
+    first, pinned, before = min(store.keys(MANIFESTS)), journal.head(), len(store.keys(MANIFESTS))
     store.write(pin := f"{PINS}entry.{pinned['exact_number']}.{'0' * 32}", b"")
-    # No expiry has come before the point is older than `keep`.
-    journal.attach(cx.broker, base_interval="5s", keep="1s").start()
-    wait_for_bases(cx, store, lambda _: any(pin in found["title"] for found in journal.status()["problems"]), "the pin delays an expiry")
-    eventually(lambda: first not in store.keys(MANIFESTS), "the first base expires")
+    # The pin holds the first expiry already.
+    wait_for_bases(cx, store, lambda seen: len(seen) > before + 4, "further bases follow")
+    cx.broker.stop()
+    journal.attach(cx.broker, base_interval="1s", keep="1s").start()
+    wait_for_bases(cx, store, lambda _: first not in store.keys(MANIFESTS), "the first base expires")
+    journal.problem("BACKUP_NOT_EXPIRED", pin)
     assert f"{MANIFESTS}{pinned['base_id']}.manifest" in store.keys(MANIFESTS)

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::slice;
 
+use chronik_log::batch::batches;
 use chronik_state::backup::uncovered;
 use chronik_tier::backup::{BackupError, Chunk, Partition, Repository, Topic};
 use chronik_units::text::{harmless, listed};
 
 use super::stored_chunks::StoredChunks;
+use crate::chain::is_damage;
 use crate::divergence::{Damaged, diverged, ends_of};
 use crate::error::Error;
 use crate::progress::Observer;
@@ -44,12 +46,14 @@ async fn compare_all(
         }
     }
     copies.retain(|copy| copy.first().is_some());
+    let mut origins = BTreeSet::new();
     for id in all.iter().rev().filter(|id| !deleted.contains(id)) {
         if copies.is_empty() {
             break;
         }
         let kept =
             BTreeMap::from_iter(topics(repository, id).await?.into_iter().map(|topic| (topic.id.clone(), topic)));
+        origins.extend(kept.values().filter_map(|topic| topic.origin_id.clone().filter(|origin| *origin != topic.id)));
         for copy in &mut copies {
             if let Some(kept) = kept.get(&copy.topic.id) {
                 Box::pin(copy.compare(kept, &mut chunks, repository)).await?;
@@ -59,8 +63,12 @@ async fn compare_all(
     }
     let by_name = BTreeMap::from_iter(copies.iter().filter_map(|copy| Some((copy.topic.name.as_str(), copy.first()?))));
     if let Some((name, (index, offsets))) = by_name.first_key_value() {
+        let is_restored = copies.iter().any(|copy| origins.contains(&copy.topic.id));
+        let restored =
+            if is_restored { ". A topic that was restored from it is not compared, and may have them" } else { "" };
         observer.remark(&harmless(&format!(
-            "warning: no other backup has a whole copy of some records of {}, as among the offsets {} to {} of {name}-{index}",
+            "warning: no other backup is known to have a whole copy of some records of {}, as among the offsets {} to {} of \
+             {name}-{index}{restored}",
             listed("topic", &Vec::from_iter(by_name.keys().copied())),
             offsets.start,
             offsets.end - 1
@@ -120,8 +128,12 @@ impl LastCopy {
                 !shared.contains(&chunk.checksum)
                     && uncovered(offsets, &(chunk.start_offset..chunk.end_offset)) != *offsets
             };
-            let is_thinned = !self.topic.is_compacted() && (kept.is_compacted() || has_fewer_bytes(partition, own));
-            if rest != *offsets && !is_thinned && chunks.is_whole_by(&kept.id, (index, partition), replaces).await? {
+            if rest == *offsets || !chunks.is_whole_by(&kept.id, (index, partition), replaces).await? {
+                continue;
+            }
+            let is_thinned = !self.topic.is_compacted()
+                && (kept.is_compacted() || has_fewer_bytes((&kept.id, index), (partition, own), repository).await?);
+            if !is_thinned {
                 rests.push((index as usize, rest));
             }
         }
@@ -135,15 +147,30 @@ impl LastCopy {
 }
 
 /// Returns whether the `kept` partition is smaller at the offsets that both have, as after a compaction by mistake.
-fn has_fewer_bytes(kept: &Partition, deleted: &Partition) -> bool {
+async fn has_fewer_bytes(
+    (topic_id, index): (&str, i32),
+    (kept, deleted): (&Partition, &Partition),
+    repository: &Repository,
+) -> Result<bool, Error> {
     let is_within = |chunk: &&Chunk| kept.start_offset <= chunk.start_offset && chunk.end_offset <= kept.end_offset;
     let within = Vec::from_iter(deleted.chunks.iter().filter(is_within));
-    let Some((first, last)) = within.first().zip(within.last()) else { return false };
-    let same = kept
-        .chunks
-        .iter()
-        .filter(|chunk| chunk.end_offset > first.start_offset && chunk.start_offset < last.end_offset);
-    same.map(|chunk| chunk.size_bytes).sum::<u64>() < within.iter().map(|chunk| chunk.size_bytes).sum()
+    let Some((first, last)) = within.first().zip(within.last()) else { return Ok(false) };
+    let mut kept_bytes = 0;
+    for chunk in kept.chunks.iter().filter(|it| it.end_offset > first.start_offset && it.start_offset < last.end_offset)
+    {
+        if chunk.end_offset <= last.end_offset {
+            kept_bytes += chunk.size_bytes;
+            continue;
+        }
+        // Later records would make up for the missing ones.
+        let bytes = match repository.read_chunk(&chunk.key(topic_id, index), chunk).await {
+            Err(error) if is_damage(&error) => return Ok(true),
+            read => read?,
+        };
+        let earlier = batches(&bytes).flatten().filter(|batch| batch.last_offset() < last.end_offset);
+        kept_bytes += earlier.map(|batch| batch.bytes().len() as u64).sum::<u64>();
+    }
+    Ok(kept_bytes < within.iter().map(|chunk| chunk.size_bytes).sum())
 }
 
 async fn continues(later: &Topic, earlier: &Topic, repository: &Repository) -> Result<bool, Error> {

@@ -413,9 +413,13 @@ async fn interrupted(
 ) -> Result<Option<u64>, Error> {
     for label in unfinished {
         let expected = chain.try_read(label.number).await?.map(|stored| command_name(options, &stored.checksum));
-        // The registry may be outside the scope of this restore.
-        if expected.is_none() && last.is_expired(label.number) && label.saved != SCHEMAS_TOPIC {
-            return Err(Error::PointExpired);
+        // Only a note, because the label may come from another store.
+        if expected.is_none() && last.is_expired(label.number) {
+            observer.remark(&harmless(&format!(
+                "note: if the unfinished restore of topic `{}` came from this journal, its point has expired. No option continues \
+                 it: delete its topics",
+                label.saved
+            )));
         }
         if expected.as_deref() != Some(label.command.trim_end_matches(INCOMPLETE_MARK)) {
             continue;

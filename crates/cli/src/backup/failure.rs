@@ -49,7 +49,12 @@ impl From<Error> for Failure {
                      if the cluster still runs, this replaces damaged chunks: chronik-server backup create --full\n\
                      and this begins a new base: chronik-server backup take-over"
                 );
-                unreadable_backup(Exit::Failed, &what, &fix)
+                let freed = "if the store is full, the writer may have deleted its oldest points: chronik-server backup verify tells\n";
+                unreadable_backup(
+                    Exit::Failed,
+                    &what,
+                    &format!("{}{fix}", if last_good_ms.is_none() { freed } else { "" }),
+                )
             }
             Error::PointExpired => failed(
                 Exit::NotFound,
