@@ -5,7 +5,7 @@ from harness import commands
 from harness.context import equal
 from harness.registry import case
 from harness.status import wait_for_problem
-from harness.tables import WAIT_S, send, single_node, until
+from harness.tables import WAIT_S, resume, send, single_node, until
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
 HOURLY = {"chronik.table": "append", "chronik.table.interval.ms": "3600000"}
@@ -42,3 +42,6 @@ def a_table_that_could_not_catch_up_reports_the_deletion_of_its_topic(cx):
     assert "lacks records" in commands.run(cx, "topic", "delete", topic, "--yes").error
     until(node, topic, missed_offsets=3)
     wait_for_problem(cx, "INCOMPLETE_TABLES")
+    resume(node, topic)
+    send(cx, cx.topic(name=topic), [(None, "of a namesake")])
+    assert "lacks records" not in commands.run(cx, "topic", "delete", topic, "--yes").error

@@ -168,7 +168,7 @@ impl Topic {
 impl Image {
     /// Returns whether the deletion of a topic has to wait for the journal or a table. One that is switched off only needs its ends.
     pub fn has_readers(&self, topic: &Topic, has_journal: bool) -> bool {
-        let has_table = self.tables().table(&topic.name).is_some_and(|table| table.belongs_to(topic.id));
+        let has_table = self.tables().table(&topic.name).is_some_and(|table| table.belongs_to(topic));
         let is_read = has_journal || has_table || self.tables().is_enabled(&topic.name);
         is_read && !topic_name::is_internal(&topic.name) && !topic.configs.contains_key(RESTORE_CONFIG)
     }

@@ -285,6 +285,7 @@ fn a_table_that_is_switched_off_counts_what_it_lacks_of_a_deleted_topic() {
     };
     let ends = |end| TopicEnds::from([(LOG.topic, vec![Some(end)])]);
     assert_eq!([missed(ends(7)), missed(ends(9)), missed(TopicEnds::new())], [None, Some(2), None]);
+    assert_eq!(missed(ends(6)), Some(0), "the log was truncated, and may have other records");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use super::{
     KEY_SCOPE_CONFIG, KeyScope, Kind, Mode, Phase, Reason, TABLE_CONFIG, Table, TableRecord, TableSettings, Tables,
 };
+use crate::backup::Lineage;
 use crate::ids::{Offset, TopicId};
 use crate::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, Record};
 use crate::metadata::{Controller, Image, Topic};
@@ -31,9 +32,19 @@ impl Table {
         self.has_trouble(Kind::DeletedTopic)
     }
 
-    /// Returns whether the table has the rows of this topic, or none yet. It may be switched off.
-    pub(crate) fn belongs_to(&self, topic_id: TopicId) -> bool {
-        self.phase != Phase::Deleting && (self.head.topic_id == topic_id || self.head.sequence == 0)
+    /// Returns whether the table would go on with this topic, which may be a restored one. It may be switched off.
+    pub(crate) fn belongs_to(&self, topic: &Topic) -> bool {
+        let is_restored = || Lineage::of(&topic.configs).is_some_and(|old| old.topic_id == self.head.topic_id);
+        self.phase != Phase::Deleting
+            && !self.has_trouble(Kind::OtherCopy)
+            && (self.head.topic_id == topic.id || is_restored())
+    }
+
+    /// As [`Table::after_deletion`] for its own topic. No writer has stopped it at a log that was truncated while it was off.
+    fn after_deletion_while_off(&self, ends: &[Option<Offset>]) -> Option<Table> {
+        let is_continued = |index: usize, end: Offset| self.head.offsets.get(index).is_none_or(|offset| *offset <= end);
+        let known = ends.iter().enumerate().map(|(index, end)| end.filter(|end| is_continued(index, *end)));
+        self.after_deletion(self.head.topic_id, &Vec::from_iter(known))
     }
 
     /// Returns whether a running writer has found no key in several partitions.
@@ -126,7 +137,7 @@ impl Image {
                 table.after_deletion(topic.id, &ends).or_else(earlier)
             } else {
                 // It may have been behind when it was switched off, and a client may have done that by mistake.
-                table.after_deletion(topic.id, &ends).filter(|_| has_ends && table.belongs_to(topic.id))
+                table.after_deletion_while_off(&ends).filter(|_| has_ends && table.belongs_to(topic))
             };
             let mut kept = lacking.unwrap_or_else(|| Table::clone(table));
             // The key scope ends with its topic, and the rows that it has accepted stay so.
