@@ -21,7 +21,7 @@ use chronik_state::stores::{FIRST_STORE_ID, KnownStore, Label, Ledger, OnlineSto
 use parking_lot::Mutex;
 use thiserror::Error;
 
-pub use self::open::{Opening, Prepare, check_data_dir, check_new_node, is_blank, known_paths};
+pub use self::open::{Opening, Prepare, check_data_dir, check_new_node, has_label, known_paths};
 use self::witness::Witness;
 pub use self::witness::open_first;
 use crate::disk::{BLOCK_BYTES, Disk, DiskCalls, DiskSpace};
@@ -286,13 +286,7 @@ impl Directories {
     pub fn unavailable(&self) -> Vec<(String, String)> {
         let awaited = self.awaited.lock();
         let unlisted = awaited.iter().filter(|path| self.offline.iter().all(|(listed, _)| listed != *path));
-        let unlisted = unlisted.map(|path| {
-            let (suffix, cause) = match self.open.iter().any(|open| open.path == *path) {
-                true => (" (replaced)", "is gone"),
-                false => ("", "is not among data_dirs"),
-            };
-            (format!("{}{suffix}", path.display()), format!("its disk {cause}, and has replicas that are not rebuilt"))
-        });
+        let unlisted = unlisted.map(|path| describe_missing(path, self.open.iter().any(|open| open.path == *path)));
         self.offline.iter().map(|(path, reason)| (path.display().to_string(), reason.clone())).chain(unlisted).collect()
     }
 
@@ -438,4 +432,10 @@ fn read_label(disk: &dyn Disk, directory: &Path) -> io::Result<Option<Label>> {
 
 fn write_label(disk: &dyn Disk, directory: &Path, label: &Label) -> io::Result<()> {
     twin::write(disk, &directory.join(LABEL), &codec::encode_label(label), BLOCK_BYTES)
+}
+
+/// Returns the name and the fault of a disk that has replicas, and is neither open nor offline.
+fn describe_missing(path: &Path, is_replaced: bool) -> (String, String) {
+    let (suffix, cause) = if is_replaced { (" (replaced)", "is gone") } else { ("", "is not among data_dirs") };
+    (format!("{}{suffix}", path.display()), format!("its disk {cause}, and has replicas that are not rebuilt"))
 }

@@ -60,20 +60,27 @@ pub fn find_wal_directory(
     Ok(log.directory(data_directory))
 }
 
-/// Returns the directory that the node used last for its write-ahead log, if neither that nor one of `candidates` has the log.
+/// Returns the reason why a start would not find its write-ahead log, or could not move it to `wal_directory`. It only reads, so
+/// the node may run.
 ///
 /// # Errors
 /// A marker cannot be read.
-pub fn missing_wal_directory(
-    disk: &dyn Disk,
-    data_directory: &Path,
-    candidates: &[PathBuf],
-) -> Result<Option<PathBuf>, StorageError> {
-    let Some(Place::External { id, .. }) = Location::read(disk, data_directory)?.map(|location| location.log) else {
-        return Ok(None);
-    };
-    let path = find_wal_directory(disk, data_directory, candidates)?;
-    Ok((!has_id(disk, &path, id)?).then_some(path))
+pub fn preview_wal_directory(disk: &dyn Disk, options: &StorageOptions) -> Result<Option<String>, StorageError> {
+    let (root, wanted) = (&options.data_directory, configured(options));
+    let location = Location::read(disk, root)?;
+    let path = find_wal_directory(disk, root, wanted.as_slice())?;
+    if let Some(Location { log: Place::External { id, .. }, .. }) = &location
+        && !has_id(disk, &path, *id)?
+    {
+        return Ok(Some(format!("{} lacks the write-ahead log of its last run", path.display())));
+    }
+    // A start removes the remains of an interrupted move.
+    let is_settled = location.is_none_or(|location| location.obsolete.is_none());
+    match wanted.filter(|wanted| is_settled && *wanted != path).map(|wanted| relocate::check_empty(disk, &wanted, root))
+    {
+        Some(Err(StorageError::WalDirectory(refusal))) => Ok(refusal.to_string().lines().next().map(str::to_owned)),
+        _ => Ok(None),
+    }
 }
 
 impl WalDirectory {

@@ -9,7 +9,7 @@ use chronik_log::directories::{Directories, Directory, Opening, check_new_node, 
 use chronik_log::disk::{Disk, RealDisk};
 use chronik_log::{
     AcceptedLoss, Identity, Recovered, Storage, StorageError, StorageOptions, WalLoss, find_wal_directory,
-    missing_wal_directory, wal_file_bytes,
+    preview_wal_directory, wal_file_bytes,
 };
 use chronik_replica::repair::offline::{Announce, BeforeDiscard, Consent, Damage, find_damage};
 use chronik_replica::upkeep::compact::{Compaction, WalUse, wal_use};
@@ -163,8 +163,9 @@ pub fn repair_stopped(config: &Config, give_up: GiveUp, announce: &Announce<'_>)
 /// Returns one sentence for each directory that the next start could not use.
 pub fn unusable_directories(config: &Config) -> Vec<String> {
     let Ok(found) = Identity::read_any(&RealDisk, &config.data_dir) else { return Vec::new() };
-    if let Ok(Some(path)) = missing_wal_directory(&RealDisk, &config.data_dir, config.wal_dir.as_slice()) {
-        return vec![format!("the node would not start: {} lacks the write-ahead log of its last run", path.display())];
+    let options = StorageOptions { wal_directory: config.wal_dir.clone(), ..StorageOptions::new(&config.data_dir) };
+    if let Ok(Some(reason)) = preview_wal_directory(&RealDisk, &options) {
+        return vec![format!("the node would not start: {reason}")];
     }
     let prepare = |path: &Path| (Arc::new(RealDisk) as Arc<dyn Disk>, StorageOptions::new(path));
     let previewed = match found {

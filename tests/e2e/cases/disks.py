@@ -209,7 +209,7 @@ def config_warnings(cx, node):
 
 
 @case(fresh=True, only_chronik=True)
-def the_check_of_a_file_misses_the_write_ahead_log(cx):
+def the_check_of_a_file_names_a_wal_dir_that_stops_the_start(cx):
     wal_dir = cx.directory / "wal"
     node = cx.new_broker("node", storage={"wal_dir": str(wal_dir)})
     node.start().stop()
@@ -217,6 +217,10 @@ def the_check_of_a_file_misses_the_write_ahead_log(cx):
     wal_dir.rename(cx.directory / "old")
     wal_dir.mkdir()
     assert "lacks the write-ahead log" in config_warnings(cx, node)
+    wal_dir.rmdir()
+    (cx.directory / "old").rename(wal_dir)
+    shutil.rmtree(node.data_dir)
+    assert "already holds a write-ahead log" in config_warnings(cx, node)
 
 
 class SmallSecondDisk(Chronik):

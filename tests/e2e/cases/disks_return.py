@@ -391,9 +391,10 @@ def a_replaced_disk_has_to_be_mounted(cx):
     _, _, (_, second) = start_with_records(cx, node, "data", "second")
     node.stop()
     disk.let_go()
-    for name in "accept-disk", "accept-disk.txt":
+    for name in "accept-disk", "NOT_MOUNTED":
         (second / name).touch()
         assert_refused(node, f"no disk is mounted at {second}", "the word `unmounted`")
-    equal(sorted(map(str, contents(second))), ["accept-disk", "accept-disk.txt"])
+    equal(sorted(map(str, contents(second))), ["NOT_MOUNTED", "accept-disk"])
+    (second / "NOT_MOUNTED").unlink()
     (second / "accept-disk").write_text("Unmounted\r\n", encoding="utf-16")
-    wait_for_log(node.start(), "A later mount would hide its records")
+    wait_for_log(node.start(), "a later mount would hide its records")

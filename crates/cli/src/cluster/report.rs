@@ -1,5 +1,6 @@
 //! The status as a table.
 
+use chronik_operations::status::directories::used_percent;
 use chronik_state::health::{Affected, Health, NodeHealth, NodeState, RaftRole, Severity, Stage};
 use chronik_state::metadata::CHRONIK_VERSION;
 
@@ -180,11 +181,10 @@ fn partitions(health: &Health, wide: bool) -> String {
 }
 
 fn disk(own: &Own) -> Option<String> {
-    let (total, free) = (own.disk_total_bytes.filter(|total| *total > 0)?, own.disk_free_bytes?);
-    let percent = |total: u64, free: u64| total.saturating_sub(free).saturating_mul(100) / total;
-    let fullest =
-        own.fullest_disk.as_ref().map(|disk| format!(", fullest {} %", percent(disk.total_bytes, disk.free_bytes)));
-    Some(format!("{} % of {}{}", percent(total, free), bytes(total), fullest.unwrap_or_default()))
+    let (total, free) = (own.disk_total_bytes?, own.disk_free_bytes?);
+    let fullest = own.fullest_disk.as_ref().and_then(|disk| used_percent(disk.total_bytes, disk.free_bytes));
+    let fullest = fullest.map(|percent| format!(", fullest {percent} %")).unwrap_or_default();
+    Some(format!("{} % of {}{fullest}", used_percent(total, free)?, bytes(total)))
 }
 
 fn memory(own: &Own) -> Option<String> {

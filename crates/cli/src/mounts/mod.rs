@@ -15,7 +15,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use chronik_config::{Code, Problem};
 use chronik_log::Identity;
-use chronik_log::directories::{is_blank, known_paths};
+use chronik_log::directories::{has_label, known_paths};
 use chronik_log::disk::RealDisk;
 use chronik_node::{Config, Observer};
 use chronik_state::stores::{DataDisk, DiskFacts, MountEvidence, Unmounted, UnmountedUse};
@@ -96,7 +96,8 @@ impl Mounts {
         let problems = [UnmountedUse::Refused, UnmountedUse::Doubtful]
             .into_iter()
             .flat_map(|verdict| self.problems(verdict))
-            .chain(self.wrong_disk());
+            .chain(self.wrong_disk())
+            .chain(self.accepted());
         problems.map(|problem| Problem::warning(Code::Disk, problem.what).why(problem.why).fix(problem.fix)).collect()
     }
 
@@ -114,19 +115,13 @@ impl Mounts {
         if let Some(problem) = self.wrong_disk().filter(|_| !self.has_peers) {
             return Err(problem);
         }
-        for problem in self.problems(UnmountedUse::Doubtful).chain(self.wrong_disk()) {
+        for problem in self.problems(UnmountedUse::Doubtful).chain(self.wrong_disk()).chain(self.accepted()) {
             warn!("{}: {}. Fix: {}", problem.what, problem.why, problem.fix);
         }
         for directory in &self.directories {
             directory.mounted.iter().for_each(|mount_point| self.notes.add(mount_point));
             let accepted = Vec::from_iter(directory.missing.iter().filter(|(_, found)| found.is_accepted));
-            for (mount_point, _) in &accepted {
-                let (path, shown) = (directory.path.display(), mount_point.display());
-                warn!(
-                    "no disk is mounted at {shown}, and {ACCEPT} lets {path} lie on the disk below. A later mount would hide its records"
-                );
-                self.notes.remove(mount_point);
-            }
+            accepted.iter().for_each(|(mount_point, _)| self.notes.remove(mount_point));
             let data_disk = directory.data_disk.as_ref();
             if let Some((mount_point, disk)) = data_disk.filter(|(_, disk)| !disk.is_empty || disk.is_accepted) {
                 let facts = if disk.is_empty { DiskFacts::default() } else { disk.found };
@@ -207,6 +202,24 @@ impl Mounts {
         Some(Problem::error(Code::Disk, what).why(why).fix(fix))
     }
 
+    /// The file may be left from another occasion.
+    fn accepted(&self) -> impl Iterator<Item = Problem> {
+        self.directories.iter().filter_map(|directory| {
+            let is_allowed = |found: &Unmounted| found.is_accepted && found.judge() == UnmountedUse::Allowed;
+            let (mount_point, _) = directory.missing.iter().find(|(_, found)| is_allowed(found))?;
+            let (path, mount_point) = (directory.path.display(), mount_point.display());
+            let problem = Problem::error(
+                Code::Disk,
+                format!("no disk is mounted at {mount_point}, and {ACCEPT} lets {path} lie on the disk below"),
+            );
+            Some(
+                problem
+                    .why("a later mount would hide its records")
+                    .fix("if that is not meant, move the directory to its disk while the node is stopped"),
+            )
+        })
+    }
+
     fn problems(&self, verdict: UnmountedUse) -> impl Iterator<Item = Problem> {
         self.directories.iter().filter_map(move |directory| {
             let (mount_point, found) = directory.missing.iter().find(|(_, found)| found.judge() == verdict)?;
@@ -265,7 +278,7 @@ impl Examined {
             let is_known_store = is_further_store && known_paths(&RealDisk, data_dir).contains(&path);
             let found = Unmounted {
                 evidence,
-                is_empty: if is_known_store { is_blank(&RealDisk, &path) } else { is_empty(&path) },
+                is_empty: if is_known_store { !has_label(&RealDisk, &path) } else { is_empty(&path) },
                 is_known_store,
                 is_accepted: path.join(ACCEPT).exists(),
                 is_missing_disk_accepted: fs::read(path.join(ACCEPT)).is_ok_and(|text| names_missing_disk(&text)),

@@ -178,12 +178,8 @@ impl Opening<'_> {
         for (id, store) in ledger.stores {
             let path = PathBuf::from(store.path);
             if ledger.replicas.values().any(|at| *at == id) && offline.iter().all(|(named, _)| *named != path) {
-                offline.push(if self.paths.contains(&path) {
-                    let reason = "its disk is gone, and has replicas that are not rebuilt";
-                    (PathBuf::from(format!("{} (replaced)", path.display())), reason.to_owned())
-                } else {
-                    (path, "its disk has replicas, and is not among data_dirs".to_owned())
-                });
+                let (name, reason) = super::describe_missing(&path, self.paths.contains(&path));
+                offline.push((name.into(), reason));
             }
         }
         Ok(offline)
@@ -272,30 +268,25 @@ fn read_ledger(disk: &dyn Disk, root: &Path) -> io::Result<Option<Ledger>> {
     }
 }
 
-/// Returns whether a start would take a further directory for a new disk.
-pub fn is_blank(disk: &dyn Disk, path: &Path) -> bool {
-    contents_of(disk, path).is_ok_and(|(contents, _)| contents == Contents::Empty)
+/// Returns whether a further directory has been formatted.
+pub fn has_label(disk: &dyn Disk, path: &Path) -> bool {
+    matches!(read_label(disk, path), Ok(Some(_)))
 }
 
 fn examine((disk, options): (Arc<dyn Disk>, StorageOptions)) -> io::Result<Candidate> {
-    let (contents, is_accepted) = contents_of(disk.as_ref(), &options.data_directory)?;
-    Ok(Candidate { is_accepted, disk, options, contents })
-}
-
-/// Also returns whether an operator has accepted them.
-fn contents_of(disk: &dyn Disk, path: &Path) -> io::Result<(Contents, bool)> {
+    let path = &options.data_directory;
     let names = disk
         .list(path)
         .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(Vec::new()) } else { Err(error) })?;
     // File systems and an interrupted formatting leave such names.
     let is_ignored =
         |name: &String| ["", "lost+found", "lock", ACCEPT, LABEL].contains(&name.split('.').next().unwrap_or_default());
-    let contents = match read_label(disk, path)? {
+    let contents = match read_label(disk.as_ref(), path)? {
         Some(label) => Contents::Store(label),
         None if names.iter().all(is_ignored) => Contents::Empty,
         None => Contents::Other,
     };
-    Ok((contents, names.iter().any(|name| name == ACCEPT)))
+    Ok(Candidate { is_accepted: names.iter().any(|name| name == ACCEPT), disk, options, contents })
 }
 
 fn claim((found, label): (Candidate, Label)) -> io::Result<(Candidate, Label)> {

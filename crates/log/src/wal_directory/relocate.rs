@@ -160,7 +160,7 @@ fn claim(disk: &dyn Disk, directory: &Path, root: &Path) -> Result<super::Lock, 
     Ok(lock)
 }
 
-fn check_empty(disk: &dyn Disk, directory: &Path, root: &Path) -> Result<(), StorageError> {
+pub(super) fn check_empty(disk: &dyn Disk, directory: &Path, root: &Path) -> Result<(), StorageError> {
     let path = directory.to_owned();
     if let Some(Owner { data_directory: owner, .. }) = Owner::read(disk, directory)? {
         return Err(WalDirectoryError::Used { path, data_directory: absolute(root), owner }.into());

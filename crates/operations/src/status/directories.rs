@@ -65,9 +65,6 @@ pub(super) fn add_faults(own: &mut Own, response: &DescribeLogDirsResponse, led:
 /// Returns the fullest disk with replicas or for new ones, unless it is as full as the `sums` of total and free bytes. These leave
 /// out a `data_dir` that takes no new replicas.
 pub(super) fn fullest_disk(response: &DescribeLogDirsResponse, sums: Option<(u64, u64)>) -> Option<DiskUse> {
-    let used_percent = |total_bytes: u64, free_bytes: u64| {
-        total_bytes.saturating_sub(free_bytes).saturating_mul(100).checked_div(total_bytes)
-    };
     let disks = response.results.iter().filter_map(|result| {
         let is_used = !repeats_space(&result.unknown_tagged_fields)
             || result.topics.iter().any(|topic| !topic.partitions.is_empty());
@@ -82,6 +79,11 @@ pub(super) fn fullest_disk(response: &DescribeLogDirsResponse, sums: Option<(u64
     let of_sums = sums.and_then(|(total_bytes, free_bytes)| used_percent(total_bytes, free_bytes));
     let of_disk = |disk: &DiskUse| used_percent(disk.total_bytes, disk.free_bytes);
     disks.max_by_key(of_disk).filter(|disk| of_disk(disk) > of_sums)
+}
+
+/// Returns none for a disk without a size.
+pub fn used_percent(total_bytes: u64, free_bytes: u64) -> Option<u64> {
+    total_bytes.saturating_sub(free_bytes).saturating_mul(100).checked_div(total_bytes)
 }
 
 /// Returns the partitions in a directory, without those that are still moving there.

@@ -2,7 +2,7 @@
 
 pub mod backup;
 mod broker_config;
-mod directories;
+pub mod directories;
 pub mod document;
 pub mod examine;
 pub mod gather;

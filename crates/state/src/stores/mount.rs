@@ -17,7 +17,7 @@ pub enum MountEvidence {
 #[derive(Debug, Clone, Copy)]
 pub struct Unmounted {
     pub evidence: MountEvidence,
-    /// It has no files, or does not exist.
+    /// It has no files, or does not exist. A known store counts as empty without its label.
     pub is_empty: bool,
     /// The ledger knows the path as that of a further store.
     pub is_known_store: bool,
