@@ -272,10 +272,9 @@ fn a_stop_or_missed_offsets_outlast_the_topic_and_the_switch() {
 #[test]
 fn a_table_that_is_switched_off_counts_what_it_lacks_of_a_deleted_topic() {
     let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: "t".into() };
-    let off = applied(
-        image_with_table(),
-        &[Record::Config(ConfigRecord { resource, name: TABLE_CONFIG.into(), value: None })],
-    );
+    let partition = PartitionRecord { topic_id: LOG.topic, replicas: vec![0], in_sync: vec![0], ..Default::default() };
+    let switch = ConfigRecord { resource, name: TABLE_CONFIG.into(), value: None };
+    let off = applied(image_with_table(), &[Record::Partition(partition), Record::Config(switch)]);
     assert!(off.has_readers(off.topic("t").unwrap(), false));
     let missed = |ends: TopicEnds| {
         let mut deletion = vec![Record::RemoveTopic(RemoveTopicRecord { topic_id: LOG.topic })];
