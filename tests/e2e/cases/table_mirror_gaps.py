@@ -82,9 +82,11 @@ def so_does_the_table_of_a_topic_that_was_restored_after_its_compaction(cx):
     backups = Backups(cx, Directory(cx))
     backups("create")
     commands.run(cx, "topic", "delete", topic, "--yes")
+    tables.until(cx.broker, topic, state="stopped", missed_offsets=2)
     backups("restore", topic)
     tables.configure(cx.broker, topic, {"chronik.table": "upsert"})
-    assert "no longer has all records" in tables.until(cx.broker, topic, state="stopped")["reason"]
+    eventually(lambda: "no longer has all records" in (tables.status(cx.broker, topic)["reason"] or ""), "the table meets the gap", 60)
+    tables.until(cx.broker, topic, state="stopped")
 
 
 @case(fresh=True, only_chronik=True, timeout_s=300)
