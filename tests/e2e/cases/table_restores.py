@@ -147,7 +147,8 @@ def a_transaction_that_only_the_second_restore_has_stops_the_table(cx):
     late = saved.save()
     saved.replace(early)
     tables.configure(saved.node, saved.topic, TABLE)
-    saved.check([0, 2])
+    # The deleted topic had a further offset, that of the marker.
+    saved.check([0, 2], missed=1)
     saved.replace(late)
     tables.configure(saved.node, saved.topic, TABLE)
     saved.resume("an earlier restore lacked them")
