@@ -80,6 +80,10 @@ fn hello(cluster: &Cluster, from: i32, to: i32) -> Hello {
 #[test]
 fn strangers_are_not_let_in() {
     let mut cluster = Cluster::of(2);
+    let before = cluster.create("before", &[1, 2], &[("min.insync.replicas", "2")]);
+    cluster.produce(1, before, ALL).expect("the leader's own connection is there");
+    // A later one would take the place of a connection that this test opens in its name.
+    cluster.stop(1);
     let right = hello(&cluster, 1, 2);
     let known = |hello: Hello| {
         let mut peer = Peer::connect(&cluster, 2);
@@ -108,6 +112,7 @@ fn strangers_are_not_let_in() {
     peer.say(&Message::Heartbeat);
     assert!(peer.hear().is_none());
     // Nobody was harmed.
+    cluster.start(1);
     let log = cluster.create("t", &[1, 2], &[("min.insync.replicas", "2")]);
     cluster.produce(1, log, ALL).unwrap();
 }
