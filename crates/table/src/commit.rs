@@ -5,7 +5,7 @@ use chronik_iceberg::{
     Snapshot, Update, summary, write_manifest, write_manifest_list,
 };
 use chronik_runtime::clock::now_ms;
-use chronik_state::table::{Progress, Report};
+use chronik_state::table::Progress;
 use chronik_table_rows::{ERROR_FIELD_ID, MAPPING_PROPERTY, Mapping};
 
 use crate::error::Trouble;
@@ -129,7 +129,7 @@ impl OpenTable<'_> {
 
     /// Has the metadata leader accept the loaded version, and shows it to readers.
     pub(crate) async fn publish(&self) -> Result<(), Trouble> {
-        self.context.tables.report(&self.name, self.record.id, Report::Commit(self.head())).await?;
+        self.report_commit(self.head()).await?;
         self.catalog.publish(&self.loaded).await?;
         let kept_until_ms = inherited::hold(self.context).map(|hold| hold.kept_until_ms());
         if self.loaded.address.version.is_multiple_of(PREVIOUS_VERSIONS_MAX as u64)

@@ -7,7 +7,7 @@ use chronik_client::records::{Batch, Batches, RecordStream};
 use chronik_client::{OffsetQuery, code_text};
 use chronik_state::ids::Offset;
 use chronik_state::metadata::Topic;
-use chronik_state::table::{Phase, Position, Report, Stop, Table, is_appended_by_copy};
+use chronik_state::table::{Phase, Position, Stop, Table, is_appended_by_copy};
 use chronik_wire::messages::fetch_request::FetchPartition;
 use chronik_wire::{ErrorCode, message};
 
@@ -45,7 +45,7 @@ impl OpenTable<'_> {
         set_back::note_topic(self.context, topic.id).await?;
         let mut head = self.head();
         differing.into_iter().for_each(|(partition, offset)| head.offsets[partition] = offset);
-        self.context.tables.report(&self.name, self.record.id, Report::Commit(head)).await?;
+        self.report_commit(head).await?;
         Err(Stop::Truncated { partition, offset }.into())
     }
 }

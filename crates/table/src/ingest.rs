@@ -11,7 +11,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_runtime::ids::random_u32;
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use chronik_state::metadata::{Image, Partition, Topic};
-use chronik_state::table::{Gap, KeyScope, Mode, Phase, Position, Reading, Report, SetBack};
+use chronik_state::table::{Gap, KeyScope, Mode, Phase, Position, Reading, SetBack};
 use chronik_table_rows::{Options, RowWriter};
 use chronik_wire::messages::fetch_request::FetchPartition;
 use chronik_wire::messages::fetch_response::PartitionData;
@@ -194,7 +194,7 @@ impl OpenTable<'_> {
             *offset = end.clone().unwrap_or(Offset::MAX).min(*offset);
         }
         if head != self.head() {
-            self.context.tables.report(&self.name, self.record.id, Report::Commit(head)).await?;
+            self.report_commit(head).await?;
         }
         Ok(())
     }

@@ -128,7 +128,7 @@ impl<'a> OpenTable<'a> {
         }
         if let Some(stop) = stop {
             let head = table.record.head.showing(table.head());
-            context.tables.report(&table.name, table.record.id, Report::Commit(head)).await?;
+            table.report_commit(head).await?;
             return Err(stop);
         }
         table.keys = context.take_keys(&table.name, table.loaded.metadata.current_snapshot_id);
@@ -167,6 +167,12 @@ impl<'a> OpenTable<'a> {
             committed_ms: changed_ms,
             complete_ms: if self.progress.is_first_copy { 0 } else { complete_ms },
         }
+    }
+
+    /// Has the metadata leader accept a `head` that describes the loaded version.
+    pub(crate) async fn report_commit(&self, head: Head) -> Result<(), Trouble> {
+        let report = Report::Commit { head, guessed_sequence: self.progress.guessed_sequence };
+        Ok(self.context.tables.report(&self.name, self.record.id, report).await?)
     }
 
     pub(crate) async fn read(&self, url: &str) -> Result<Bytes, Trouble> {

@@ -289,6 +289,7 @@ fn parse(json: &str) -> Option<Progress> {
         is_first_copy: stored.first_copy,
         has_guessed_order: stored.guessed_order,
         guessed_rows: stored.guessed_rows,
+        guessed_sequence: 0,
         bad_sequence: stored.bad_sequence,
         stale_sequence: stored.stale_sequence,
         has_old_rows: stored.old_rows,

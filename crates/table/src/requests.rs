@@ -41,6 +41,9 @@ pub(crate) struct Request {
     head: Option<TableHead>,
     #[prost(string, tag = "6")]
     reason: String,
+    /// Of a commit. Versions up to 0.20.5 skip it.
+    #[prost(int64, tag = "7")]
+    guessed_sequence: i64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
@@ -77,9 +80,10 @@ pub(crate) struct Response {
 
 impl Request {
     pub(crate) fn of_report(name: &str, table_id: u64, writer: i32, report: Report) -> Request {
+        let guessed_sequence = if let Report::Commit { guessed_sequence, .. } = report { guessed_sequence } else { 0 };
         let (action, head, reason) = match report {
             Report::Create(head) => (Action::Create, Some(head.into()), None),
-            Report::Commit(head) => (Action::Commit, Some(head.into()), None),
+            Report::Commit { head, .. } => (Action::Commit, Some(head.into()), None),
             Report::Run { is_complete } => (if is_complete { Action::Complete } else { Action::Run }, None, None),
             Report::Wait(reason) => (Action::Wait, None, Some(String::from(reason))),
             Report::Stop(reason) => (Action::Stop, None, Some(String::from(reason))),
@@ -92,6 +96,7 @@ impl Request {
             writer,
             head,
             reason: reason.unwrap_or_default(),
+            guessed_sequence,
         }
     }
 
@@ -125,7 +130,7 @@ impl Request {
         let head = self.head.and_then(|head| Head::try_from(head).ok()).ok_or("the request is malformed");
         let report = match Action::try_from(self.action) {
             Ok(Action::Create) => Report::Create(head?),
-            Ok(Action::Commit) => Report::Commit(head?),
+            Ok(Action::Commit) => Report::Commit { head: head?, guessed_sequence: self.guessed_sequence },
             Ok(Action::Run) => Report::Run { is_complete: false },
             Ok(Action::Complete) => Report::Run { is_complete: true },
             Ok(Action::Wait) => Report::Wait(Reason::stored(self.reason)),

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use chronik_client::OffsetQuery;
 use chronik_runtime::clock::now_ms;
-use chronik_state::backup::Lineage;
 use chronik_state::ids::LogId;
-use chronik_state::metadata::{Image, Topic};
+use chronik_state::metadata::Image;
 use chronik_state::table::{KeyScope, Kind, OpenFlaws, Phase, Table, TableSettings, Totals};
 use futures_util::future::{join, join_all};
 use tokio::sync::Semaphore;
@@ -149,9 +148,7 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
     let own_topic = image.topic(name).filter(|topic| settings.is_some() || topic.id == table.head.topic_id);
     let stale_rows = table.stale_rows(own_topic.map_or(KeyScope::Auto, |topic| KeyScope::of(&topic.configs)));
     let flaws = || flaws(&table, image.open_table_flaws(name), settings?.key_scope).filter(|_| state == "running");
-    let is_restored =
-        |topic: &Topic| Lineage::of(&topic.configs).is_some_and(|old| old.topic_id == table.head.topic_id);
-    let has_namesake = own_topic.is_none() && image.topic(name).is_some_and(|topic| !is_restored(topic));
+    let has_namesake = own_topic.is_none() && image.topic(name).is_some_and(|topic| !table.has_original_of(topic));
     let while_off = || flaws_while_off(&table, stale_rows, has_namesake).filter(|_| state == "off");
     Some(TableStatus {
         topic: name.to_owned(),
@@ -177,7 +174,7 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
         checked_ms: None,
         has_earlier_topic: image
             .topic(name)
-            .is_some_and(|topic| head.is_some() && topic.id != table.head.topic_id && !is_restored(topic)),
+            .is_some_and(|topic| head.is_some() && topic.id != table.head.topic_id && !table.has_original_of(topic)),
     })
 }
 

@@ -76,8 +76,13 @@ impl Progress {
     /// Counts rows of which the first copy cannot be sure that they have the newest record of their key. `u64::MAX` means all.
     pub fn guess_order(&mut self, rows: u64) {
         if self.is_first_copy && self.mode.is_upsert() {
-            (self.has_guessed_order, self.guessed_rows) = (true, self.guessed_rows.saturating_add(rows));
+            self.note_guess(self.guessed_rows.saturating_add(rows));
         }
+    }
+
+    fn note_guess(&mut self, all_rows: u64) {
+        (self.has_guessed_order, self.guessed_rows) = (true, all_rows);
+        self.guessed_sequence = self.sequence.saturating_add(1);
     }
 
     /// Notes that the first copy has met offsets without records. With the scope `auto` they may have replaced or deleted the
@@ -102,7 +107,7 @@ impl Progress {
             return;
         };
         let open_rows = if self.has_guessed_order { self.guessed_rows } else { 0 };
-        (self.has_guessed_order, self.guessed_rows) = (true, open_rows.saturating_add(rows));
+        self.note_guess(open_rows.saturating_add(rows));
     }
 
     /// Keeps the inherited [doubtful rows](Table::doubtful_rows) for the next rebuild, if this table cannot report them. Call it

@@ -103,7 +103,11 @@ pub struct Totals {
 pub enum Report {
     /// Records the directory before it gets a file.
     Create(Head),
-    Commit(Head),
+    /// `guessed_sequence`: see [`Progress::guessed_sequence`](super::Progress::guessed_sequence); 0 if it is unknown.
+    Commit {
+        head: Head,
+        guessed_sequence: i64,
+    },
     /// The writer has no trouble. `is_complete`: it has read all partitions to their ends.
     Run {
         is_complete: bool,
@@ -271,7 +275,7 @@ impl Image {
             _ if table.lacks_deleted_topic() && !self.tables().is_enabled(name) => {
                 return Err("the topic was deleted".into());
             }
-            (_, Report::Commit(mut head)) if table.accepts(&head) => {
+            (_, Report::Commit { mut head, guessed_sequence }) if table.accepts(&head) => {
                 if !self.is_level_13() {
                     head.totals.flaws = Flaws::default();
                 }
@@ -280,15 +284,17 @@ impl Image {
                 let is_news = (now.has_old_rows && !before.has_old_rows)
                     || now.mixed_columns > before.mixed_columns
                     || now.split_columns > before.split_columns;
-                // The writer may report a snapshot again in a turn that began before `table resume`.
-                if head.sequence > 0 && head.sequence == table.acknowledged_sequence && now == before {
+                // A turn that began before `table resume` still reports the guesses that the record has had.
+                let is_repeated = head.sequence > 0 && head.sequence == table.acknowledged_sequence && now == before;
+                let adds_no_guess =
+                    (1..=table.head.sequence).contains(&guessed_sequence) && head.sequence >= table.head.sequence;
+                if is_repeated || adds_no_guess {
                     head.totals.has_guessed_order &= table.head.totals.has_guessed_order;
                 }
                 table.acknowledged_sequence = if is_news { 0 } else { table.acknowledged_sequence.min(head.sequence) };
                 // The acknowledged offsets of a deleted topic or a rolled back snapshot must not hide later ones.
-                let lineage = self.topic(name).and_then(|topic| crate::backup::Lineage::of(&topic.configs));
                 let is_same = head.topic_id == table.head.topic_id
-                    || lineage.is_some_and(|lineage| lineage.topic_id == table.head.topic_id);
+                    || self.topic(name).is_some_and(|topic| table.has_original_of(topic));
                 if head.totals.missed_offsets < table.head.totals.missed_offsets || !is_same {
                     table.acknowledged_offsets = 0;
                 }

@@ -103,21 +103,35 @@ fn a_pending_rebuild_never_becomes_a_deletion() {
 }
 
 #[test]
-fn a_repeated_report_undoes_no_acknowledgement_of_guessed_rows() {
-    let head = |sequence, guessed_rows| {
+fn only_a_further_guess_undoes_an_acknowledgement_of_guessed_rows() {
+    let commit = |image: &Image, (sequence, guessed_rows, guessed_sequence)| {
         let flaws = Flaws { guessed_rows, ..Flaws::default() };
         let totals = Totals { rows: 30, has_guessed_order: true, flaws, ..Totals::default() };
-        Head { topic_id: LOG.topic, sequence, totals, ..Head::default() }
+        let head = Head { topic_id: LOG.topic, sequence, totals, ..Head::default() };
+        applied(image.clone(), &image.report_table("t", 0, 0, Report::Commit { head, guessed_sequence }).unwrap())
     };
-    let commit =
-        |image: &Image, head| applied(image.clone(), &image.report_table("t", 0, 0, Report::Commit(head)).unwrap());
-    let table = |image: &Image| Table::clone(image.tables().table("t").unwrap());
+    let guessed_rows = |image: Image| image.tables().table("t").unwrap().guessed_rows();
     let partition = PartitionRecord { topic_id: LOG.topic, replicas: vec![0], in_sync: vec![0], ..Default::default() };
     let before =
-        commit(&applied(image_with_table(), &[Record::of_version(13), Record::Partition(partition)]), head(1, 5));
+        commit(&applied(image_with_table(), &[Record::of_version(13), Record::Partition(partition)]), (1, 5, 1));
     let resumed = applied(before.clone(), &before.command_table("t", Command::Resume).unwrap());
-    let reported = [head(1, 5), head(1, 30), head(2, 5)].map(|head| table(&commit(&resumed, head)).guessed_rows());
-    assert_eq!(reported, [0, 30, 5]);
+    let of_earlier_writer = [(1, 5, 0), (1, 30, 0), (2, 5, 0)];
+    assert_eq!(of_earlier_writer.map(|report| guessed_rows(commit(&resumed, report))), [0, 30, 5]);
+    let (merge, further_guess) = ((2, 5, 1), (2, 5, 2));
+    assert_eq!([merge, further_guess].map(|report| guessed_rows(commit(&resumed, report))), [0, 5]);
+    assert_eq!(guessed_rows(commit(&before, merge)), 5);
+    assert_eq!(guessed_rows(commit(&commit(&resumed, further_guess), (3, 5, 2))), 5);
+}
+
+#[test]
+fn each_guess_counts_for_the_next_snapshot() {
+    let loaded =
+        Progress { sequence: 4, guessed_sequence: 4, mode: Mode::Upsert, is_first_copy: true, ..Progress::default() };
+    let stamp = |partition| KeyStamp { partition, timestamp_ms: 1, has_placeholder: false };
+    let (mut after_gap, mut after_move) = (loaded.clone(), loaded);
+    after_gap.guess_order(u64::MAX);
+    after_move.guess_move(stamp(0), stamp(1));
+    assert_eq!([after_gap.guessed_sequence, after_move.guessed_sequence], [5, 5]);
 }
 
 #[test]

@@ -34,10 +34,14 @@ impl Table {
 
     /// Returns whether the table would go on with this topic, which may be a restored one. It may be switched off.
     pub(crate) fn belongs_to(&self, topic: &Topic) -> bool {
-        let is_restored = || Lineage::of(&topic.configs).is_some_and(|old| old.topic_id == self.head.topic_id);
         self.phase != Phase::Deleting
             && !self.has_trouble(Kind::OtherCopy)
-            && (self.head.topic_id == topic.id || is_restored())
+            && (self.head.topic_id == topic.id || self.has_original_of(topic))
+    }
+
+    /// Returns whether this topic was restored from the one whose records the table has.
+    pub fn has_original_of(&self, topic: &Topic) -> bool {
+        Lineage::of(&topic.configs).is_some_and(|old| old.topic_id == self.head.topic_id)
     }
 
     /// As [`Table::after_deletion`] for its own topic. No writer has stopped it at a log that was truncated while it was off.
