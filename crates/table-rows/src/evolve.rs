@@ -9,6 +9,7 @@ use chronik_iceberg::{Field as Column, Type as ColumnType};
 use chronik_schema::{Field, RecordError, Struct, Type};
 
 use crate::convert::{column_type, compound_type};
+use crate::debezium;
 use crate::identity::{Compared, Evidence, Names, Rivals, Scope, assign, needs_other_name, wanted_name};
 use crate::inherited;
 use crate::layout::{Layout, ROOT_ID};
@@ -287,7 +288,8 @@ impl Evolver<'_> {
         // first of its type that follows.
         let may_be_renamed = || {
             let is_reported = self.before.origins.values().any(|other| other.split_from == Some(column.id));
-            (self.source.unwraps_debezium || scope.follows_on_number(field, origin))
+            let is_row = || members.struct_name.is_some_and(|name| debezium::is_row(name, members.fields));
+            (self.source.unwraps_debezium || is_row() || scope.follows_on_number(field, origin))
                 && can_hold(&column.kind, &field.kind)
                 && !is_reported
         };

@@ -9,7 +9,7 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `error`, `limits`, `numbers`, `record`, `span`
-//! - `checksum`, `layout`, `mapping`
+//! - `checksum`, `debezium`, `layout`, `mapping`
 //! - `chunk`, `identity`, `paths`, `step`
 //! - `inherited`
 //! - `arrange`, `convert`, `input`, `placeholder`, `row_group`, `statistics`
@@ -24,6 +24,7 @@ mod checksum;
 mod chunk;
 mod complete;
 mod convert;
+mod debezium;
 mod deletes;
 mod error;
 mod evolve;

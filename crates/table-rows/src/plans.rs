@@ -10,6 +10,7 @@ use chronik_schema::{
 use rustc_hash::FxHashMap;
 use serde::de::IgnoredAny;
 
+use crate::debezium;
 use crate::evolve::{Source, evolve};
 use crate::limits::COLUMNS_MAX;
 use crate::mapping::{Mapping, TEXT_COLUMN, Undeclared, VALUE_COLUMN};
@@ -30,6 +31,8 @@ pub(crate) struct Plans {
     pub(crate) mapping: Mapping,
     /// The columns have changed since this was last reset.
     pub(crate) has_new_columns: bool,
+    /// A schema has shown that Debezium writes the values.
+    pub(crate) has_met_debezium: bool,
     unwraps_debezium: bool,
     arranges_columns: bool,
     by_id: FxHashMap<SchemaId, Option<Registered>>,
@@ -98,6 +101,7 @@ impl Plans {
         Self {
             mapping,
             has_new_columns: false,
+            has_met_debezium: false,
             unwraps_debezium,
             arranges_columns,
             by_id,
@@ -389,6 +393,7 @@ impl Plans {
         }
         (self.mapping, self.paths) = (mapping, None);
         self.bytes += plan_bytes(&tree);
+        self.has_met_debezium |= debezium::is_value(&tree);
         Ok(Ok(Arc::new(Plan { encoding, tree, step, earliest_ms: AtomicI64::new(i64::MAX) })))
     }
 
@@ -407,15 +412,16 @@ impl Plans {
         true
     }
 
-    /// Notes the properties that a row has only in `_raw`. A dropped one gets there if it does not fit its earlier type.
-    pub(crate) fn note_undeclared(&mut self, plan: &Plan, undeclared: &Undeclared) {
+    /// Notes the properties that a row has only in `_raw`. A dropped one gets there if it does not fit its earlier type, and one
+    /// `of_debezium` may be a column that the database has renamed.
+    pub(crate) fn note_undeclared(&mut self, plan: &Plan, undeclared: &Undeclared, of_debezium: bool) {
         self.mapping.note_undeclared(undeclared);
         for property @ (_, name) in undeclared {
             let paths = self.paths.get_or_insert_with(|| Paths::of(&self.mapping));
             let is_retired =
                 matches!(&plan.encoding, Encoding::Registered { retired: Some(it), .. } if it.names.contains(name));
-            let path =
-                paths.of_property(*property).and_then(|(path, has_column)| (is_retired || has_column).then_some(path));
+            let is_missed = |(path, has_column)| (is_retired || has_column || of_debezium).then_some(path);
+            let path = paths.of_property(*property).and_then(is_missed);
             self.mapping.raw_paths.extend(path.filter(|_| self.mapping.raw_paths.len() < COLUMNS_MAX));
         }
     }

@@ -131,6 +131,11 @@ impl RowWriter {
         self.marks_deletion
     }
 
+    /// Returns whether the schema of a value has shown that Debezium writes them.
+    pub fn has_met_debezium(&self) -> bool {
+        self.plans.has_met_debezium
+    }
+
     /// Returns the number of rows in the open file.
     pub fn rows(&self) -> u64 {
         self.rows
@@ -179,7 +184,9 @@ impl RowWriter {
         }
         let keeps_raw = shredder.is_lossy() || plan.needs_raw(value, text);
         self.flaw = shredder.flaw(text.starts_with(b"{") && text.ends_with(b"}"));
-        self.plans.note_undeclared(&plan, &shredder.undeclared);
+        let of_debezium = !shredder.undeclared.is_empty()
+            && (self.options.unwraps_debezium || self.plans.has_met_debezium || record.has_header_of_debezium());
+        self.plans.note_undeclared(&plan, &shredder.undeclared, of_debezium);
         self.plans.mapping.numbers.add(&shredder.numbers, lookup.schema_id.unwrap_or(0));
         self.is_creation = shredder.is_creation();
         self.marks_deletion = shredder.marks_deletion();

@@ -253,6 +253,7 @@ impl Converter {
             return Err(Trouble::LacksSchemas);
         }
         if let Some(Keys { sample, .. }) = &mut self.keys {
+            self.progress.note_debezium(|| record.has_header_of_debezium());
             key_schemas::check(&record, sample, &mut self.progress, &mut self.registry, self.reading)?;
         }
         if !read.is_cut {
@@ -323,6 +324,7 @@ impl Converter {
                 Pushed::Unavailable => return Err(Trouble::Wait(std::mem::take(&mut self.registry.failure))),
             }
         };
+        self.progress.note_debezium(|| self.rows.has_met_debezium());
         if let Some(has_json) = self.registry.has_json_subject.take() {
             self.progress.pass_subject(has_json, record.partition as usize, record.offset, self.reading)?;
         }

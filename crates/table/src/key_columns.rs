@@ -48,6 +48,24 @@ pub(crate) fn value_form(key: &[u8]) -> Option<u32> {
     }
 }
 
+/// Returns the fingerprint of the names after the first in a key that reads `Struct{a=1,b=2}`. `None` for other keys, and if
+/// a value evidently has `=`, as in `Struct{dn=cn=a,ou=b}`.
+pub(crate) fn further_names(key: &[u8]) -> Option<u32> {
+    let is_name = |text: &&[u8]| {
+        !text.is_empty() && text.iter().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | 0x80..))
+    };
+    let mut hash = 1;
+    for (index, part) in key.strip_prefix(b"Struct{")?.split(|byte| *byte == b',').enumerate() {
+        let mut pieces = part.split(|byte| *byte == b'=');
+        match (pieces.next().filter(is_name), pieces.count()) {
+            (_, 2..) => return None,
+            (Some(name), 1) if index > 0 => hash = XxHash32::oneshot(hash, name),
+            _ => {}
+        }
+    }
+    Some(hash)
+}
+
 /// Returns whether only one of two keys is a JSON object, or with `are_columns` whether their properties differ.
 pub(crate) fn differ(one: &[u8], other: &[u8], are_columns: bool) -> bool {
     let Some(mut known) = fingerprint(one, &mut []).map(|first| [first]) else { return false };
@@ -130,6 +148,16 @@ mod tests {
                 .map(|key| value_form(key.as_bytes()).unwrap());
         assert!(number == text && number != quoted && first == second && first != renamed);
         assert!(differ(b"1", br#"{"a":1}"#, false) && !differ(br#"{"b":1}"#, br#"{"a":1}"#, false));
+    }
+
+    #[test]
+    fn only_the_columns_of_a_struct_change_its_further_names() {
+        let names = |key: &str| further_names(key.as_bytes());
+        let (single, double) = (names("Struct{id=1}"), names("Struct{id=1,shop=7}"));
+        assert!(single.is_some() && single != double && double != names("Struct{id=1,store=7}"));
+        assert_eq!([names("Struct{id=a,b}"), names("Struct{id=a, b=c}"), names("Struct{id=}")], [single; 3]);
+        assert_eq!(names("Struct{id=Smith, J.,shop=8}"), double);
+        assert_eq!([names("Struct{dn=cn=a,ou=b}"), names("id=1,shop=7")], [None; 2]);
     }
 
     #[test]

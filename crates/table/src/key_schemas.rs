@@ -1,6 +1,6 @@
 //! Finds the fingerprints of a record's key, by which an upsert table notices that its keys change their bytes.
 
-use chronik_state::table::{Accepted, KeyList, KeySchema, Mode, NO_KEY_SCHEMA, Progress, Reading, is_plain_key};
+use chronik_state::table::{Accepted, KeyList, KeySchema, NO_KEY_SCHEMA, Progress, Reading, is_plain_key};
 use chronik_table_rows::Record;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -31,7 +31,7 @@ pub(crate) fn check(
     let mut loose = loose_key_schema(record, registry)?;
     // The check above covers keys with a schema.
     let are_plain = progress.key_schemas.last().copied().is_some_and(is_plain_key) || key.starts_with(b"{");
-    let has_columns = progress.mode == Mode::Debezium;
+    let has_columns = progress.has_primary_keys();
     if has_columns
         && are_plain
         && let Some(form) = key_columns::value_form(key)
@@ -40,6 +40,12 @@ pub(crate) fn check(
             progress.key_values.extend(sample.and_then(key_columns::value_form));
         }
         progress.pass_key_schema(schema(form, KeyList::Values), reading)?;
+        if let Some(names) = key_columns::further_names(key) {
+            if progress.key_names.is_empty() && progress.key_values.len() == 1 {
+                progress.key_names.extend(sample.and_then(key_columns::further_names));
+            }
+            progress.pass_key_schema(schema(names, KeyList::Names), reading)?;
+        }
     }
     let is_first = progress.loose_key_schemas.is_empty() && progress.key_schemas.len() == 1;
     if loose.is_none() && has_columns && are_plain && !key.starts_with(CONNECT_JSON) {

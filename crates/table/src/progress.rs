@@ -70,6 +70,10 @@ struct Stored {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     key_values: Vec<u32>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    key_names: Vec<u32>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    debezium: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     reached_key_schemas: Vec<((usize, u8), usize)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     growth: Option<(i32, i64)>,
@@ -165,6 +169,8 @@ pub(crate) fn properties(progress: &Progress) -> Properties {
         key_schemas: progress.key_schemas.clone(),
         loose_key_schemas: progress.loose_key_schemas.clone(),
         key_values: progress.key_values.clone(),
+        key_names: progress.key_names.clone(),
+        debezium: progress.has_met_debezium,
         reached_key_schemas: Vec::from_iter(progress.reached_key_schemas.clone()),
         growth: progress.growth,
         passed_ends: progress.passed_ends.clone(),
@@ -274,6 +280,8 @@ fn parse(json: &str) -> Option<Progress> {
         key_schemas: stored.key_schemas,
         loose_key_schemas: stored.loose_key_schemas,
         key_values: stored.key_values,
+        key_names: stored.key_names,
+        has_met_debezium: stored.debezium,
         reached_key_schemas: stored.reached_key_schemas.into_iter().collect(),
         growth: stored.growth,
         passed_ends: stored.passed_ends,

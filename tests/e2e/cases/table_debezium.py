@@ -13,6 +13,7 @@ from harness.registry import breadth, case, needs
 from harness.schema_registry import CONVERTER, CONVERTER_JARS
 from harness.schemas import Shell
 from harness.table_readers import Readers
+from harness.tables import status
 
 JSON_CONVERTER = "org.apache.kafka.connect.json.JsonConverter"
 UPSERT = {"chronik.table": "upsert", "chronik.table.unwrap": "debezium", "chronik.table.interval.ms": "1000"}
@@ -71,7 +72,29 @@ def a_postgresql_table_equals_its_upsert_table(cx):
         compare(cx, connect, database, topics)
 
 
-def start_connect(cx, database, converters):
+@breadth
+@needs("debezium", "postgresql")
+@case(fresh=True, only_chronik=True, timeout_s=900)
+def a_renamed_primary_key_stops_the_table_of_flattened_rows(cx):
+    database = PostgreSql(cx)
+    database.sql("CREATE TABLE orders (id int PRIMARY KEY, item text); CREATE PUBLICATION dbz_publication FOR TABLE orders;")
+    database.sql("INSERT INTO orders VALUES (1, 'tea'), (2, 'jam')")
+    converters = {"typed": {"": JSON_CONVERTER}, "plain": {"": JSON_CONVERTER, ".schemas.enable": "false"}}
+    topics = [cx.topic(name=f"{name}.public.orders", configs=UPSERT | {"chronik.table.unwrap": "none"}) for name in converters]
+    flatten = {"transforms": "flat", "transforms.flat.type": "io.debezium.transforms.ExtractNewRecordState"}
+    connect = start_connect(cx, database, converters, flatten)
+
+    def until(**wanted):
+        connect.until(lambda: all(wanted.items() <= status(cx.broker, topic).items() for topic in topics), f"the tables have {wanted}")
+
+    until(rows=2)
+    database.sql("INSERT INTO orders VALUES (3, 'oil')")
+    until(rows=3, state="running", reason=None)
+    database.sql("ALTER TABLE orders RENAME id TO order_id; UPDATE orders SET item = 'rum'")
+    until(rows=3, state="stopped")
+
+
+def start_connect(cx, database, converters, further_config=None):
     plugins = cx.directory / "plugins"
     plugins.mkdir()
     (plugins / "debezium").symlink_to(os.environ["E2E_DEBEZIUM"])
@@ -91,7 +114,7 @@ def start_connect(cx, database, converters):
         config |= {"database.hostname": "127.0.0.1", "database.port": str(database.port), "database.user": USER, "database.dbname": DATABASE}
         # One connector deletes by its events alone.
         config |= {"tombstones.on.delete": str(name == "avro"), **{f"value.converter{key}": value for key, value in converter.items()}}
-        file.write_text(json.dumps({"name": name, "config": config}))
+        file.write_text(json.dumps({"name": name, "config": config | (further_config or {})}))
     return Application(cx, "connect", "org.apache.kafka.connect.cli.ConnectStandalone", worker, *files, drivers=CONVERTER_JARS)
 
 

@@ -68,6 +68,10 @@ pub struct Progress {
     pub loose_key_schemas: Vec<u32>,
     /// The same for the forms of Debezium's keys that are single values.
     pub key_values: Vec<u32>,
+    /// The same for the further names in those that read `Struct{…}`.
+    pub key_names: Vec<u32>,
+    /// An upsert table that does not unwrap has had a record of Debezium.
+    pub has_met_debezium: bool,
     /// While `is_partial`, by partition and [list](super::KeyList): the index of the schema that it has reached. Without
     /// an entry, that is the last.
     pub reached_key_schemas: BTreeMap<(usize, u8), usize>,

@@ -26,6 +26,7 @@ pub enum KeyList {
     /// Such keys also count as having no schema.
     Loose = 1,
     Values = 2,
+    Names = 3,
 }
 
 /// The fingerprint of a key's schema, with the place and the time of its record.
@@ -44,13 +45,23 @@ pub fn is_plain_key(fingerprint: u32) -> bool {
 }
 
 impl Progress {
+    /// Returns whether the keys are the primary keys of a database's table, which have one form at a time.
+    pub fn has_primary_keys(&self) -> bool {
+        self.mode == Mode::Debezium || self.has_met_debezium
+    }
+
+    /// Notes whether a record shows Debezium as its producer.
+    pub fn note_debezium(&mut self, is_shown: impl FnOnce() -> bool) {
+        self.has_met_debezium |= self.mode.is_upsert() && !self.has_primary_keys() && is_shown();
+    }
+
     /// Returns whether a key changes nothing. A schema whose return was accepted alternates with others on purpose, as when
     /// Debezium routes several tables to one topic.
     pub fn expects_key_schema(&self, key: KeySchema) -> bool {
         let known = self.known_key_schemas(key);
         let is_expected = match known.iter().filter(|known| **known == key.fingerprint).count() {
             0 => false,
-            1 if self.mode == Mode::Debezium && upheld(Rule::ReturningKeySchemasStopTables) => {
+            1 if self.has_primary_keys() && upheld(Rule::ReturningKeySchemasStopTables) => {
                 self.next_key_schema(key).is_some()
             }
             _ => true,
@@ -67,16 +78,18 @@ impl Progress {
             }
             return Ok(());
         }
+        let has_primary_keys = self.has_primary_keys();
         let known = match list {
             KeyList::Schemas => &mut self.key_schemas,
             KeyList::Loose => &mut self.loose_key_schemas,
             KeyList::Values => &mut self.key_values,
+            KeyList::Names => &mut self.key_names,
         };
         let has_same_bytes = !known.contains(&fingerprint) && known.iter().any(|known| key.has_bytes_of(*known));
         if !known.is_empty() && !has_same_bytes && !reading.accepted.has(Cause::OtherKeySchema) {
             return Err(Stop::OtherKeySchema { partition, offset });
         }
-        if let Some(present) = known.len().checked_sub(1).filter(|_| self.mode == Mode::Debezium) {
+        if let Some(present) = known.len().checked_sub(1).filter(|_| has_primary_keys) {
             for other in 0..self.positions.len() {
                 self.reached_key_schemas.entry((other, list as u8)).or_insert(present);
             }
@@ -105,6 +118,7 @@ impl Progress {
             KeyList::Schemas => &self.key_schemas,
             KeyList::Loose => &self.loose_key_schemas,
             KeyList::Values => &self.key_values,
+            KeyList::Names => &self.key_names,
         }
     }
 }

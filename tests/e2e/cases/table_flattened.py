@@ -1,0 +1,80 @@
+"""A table reports the changes of a database whose events Debezium has flattened, as it does for unwrapped ones."""
+
+import json
+
+from harness.context import equal
+from harness.registry import case
+from harness.schema_registry import Registry
+from harness.tables import resume, send, until
+
+OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
+UPSERT = {"chronik.table": "upsert", "chronik.table.interval.ms": "50"}
+UNWRAP = UPSERT | {"chronik.table.unwrap": "debezium"}
+ROW = "shop.public.orders.Value"
+HEADERS = {"__debezium.context.connectorName": "postgresql"}
+
+
+def flat(name, **row):
+    fields = [{"field": column, "type": "string", "optional": True} for column in row]
+    return json.dumps({"schema": {"type": "struct", "name": name, "fields": fields}, "payload": row})
+
+
+def event(**after):
+    return json.dumps({"op": "c", "after": after})
+
+
+@case(**OWN)
+def a_renamed_key_column_stops_the_table(cx):
+    for value, headers, stops in [
+        (flat(ROW, v="a"), None, True),
+        (flat("Order", v="a", __deleted="false"), None, True),
+        ('{"v":"a"}', HEADERS, True),
+        (flat("Order", v="a"), None, False),
+    ]:
+        topic = cx.topic(1, UPSERT)
+        send(cx, topic, [('{"id":1}', value), ('{"id":2}', value)], headers=headers)
+        until(cx.broker, topic, rows=2)
+        # A tombstone has no schema that could show its producer.
+        send(cx, topic, [('{"order_id":1}', None), ('{"order_id":2}', value)])
+        if stops:
+            assert "other columns" in until(cx.broker, topic, state="stopped")["reason"]
+            resume(cx.broker, topic)
+        until(cx.broker, topic, state="running", rows=3, reason=None)
+
+
+@case(**OWN)
+def a_renamed_column_is_reported(cx):
+    for name, is_reported in (ROW, True), ("Order", False):
+        topic = cx.topic(1, UPSERT)
+        send(cx, topic, [("1", flat(name, mail="a")), ("2", flat(name, mail="b", city="c"))])
+        equal(until(cx.broker, topic, rows=2)["reason"], None)
+        send(cx, topic, [("3", flat(name, email="c", city="c"))])
+        equal("two columns" in (until(cx.broker, topic, rows=3)["reason"] or ""), is_reported, name)
+
+
+@case(**OWN)
+def a_column_that_the_registered_schema_lacks_is_reported(cx):
+    row = {"type": "object", "additionalProperties": False, "properties": {"id": {"type": "integer"}, "mail": {"type": "string"}}}
+    envelope = {"type": "object", "properties": {"after": row, "op": {"type": "string"}}}
+    for configs, schema, value, headers, is_reported in [
+        (UNWRAP, envelope, event, None, True),
+        (UPSERT, row, lambda **row: json.dumps(row), HEADERS, True),
+        (UPSERT, row, lambda **row: json.dumps(row), None, False),
+    ]:
+        topic = cx.topic(1, configs)
+        Registry(cx.broker).register(f"{topic}-value", json.dumps(schema), schemaType="JSON")
+        send(cx, topic, [("1", value(id=1, mail="a"))], headers=headers)
+        equal(until(cx.broker, topic, rows=1)["reason"], None)
+        send(cx, topic, [("2", value(id=2, email="b"))], headers=headers)
+        equal("`_raw`" in (until(cx.broker, topic, rows=2)["reason"] or ""), is_reported, configs)
+
+
+@case(**OWN)
+def a_further_column_in_the_text_of_a_struct_stops_the_table(cx):
+    topic = cx.topic(1, UNWRAP)
+    send(cx, topic, [(f"Struct{{id={key}}}", event(id=key)) for key in ("a", "a,b", "cn=a,ou=b")])
+    until(cx.broker, topic, state="running", rows=3)
+    send(cx, topic, [("Struct{id=a,shop=7}", event(id="a", shop=7))])
+    assert "other columns" in until(cx.broker, topic, state="stopped")["reason"]
+    resume(cx.broker, topic)
+    until(cx.broker, topic, state="running", rows=4)
