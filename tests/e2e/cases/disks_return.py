@@ -398,3 +398,20 @@ def a_replaced_disk_has_to_be_mounted(cx):
     (second / "NOT_MOUNTED").unlink()
     (second / "accept-disk").write_text("Unmounted\r\n", encoding="utf-16")
     wait_for_log(node.start(), "a later mount would hide its records")
+
+
+@case(**OWN)
+def a_file_that_leaves_its_data_dir_behind_gets_a_warning(cx):
+    node = cx.new_broker("node")
+    node.start().stop()
+
+    def warning(data_dir):
+        check = ["config", "check", "--config", node.directory / "chronik.toml", "--data-dir", data_dir]
+        return commands.run(cx, *check, bootstrap=False).error
+
+    assert f"its data lie in {node.data_dir}" in warning(node.directory / "new")
+    assert "begins anew" not in warning(node.data_dir)
+    copy = shutil.copytree(node.data_dir, node.directory / "copy")
+    assert "begins anew" not in warning(copy)
+    node.data_dir.rename(node.directory / "moved")
+    assert "begins anew" not in warning(node.directory / "new")

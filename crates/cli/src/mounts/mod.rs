@@ -3,6 +3,7 @@
 //! Such a directory looks like a new one. Only evidence from outside of it tells them apart: the notes of earlier starts,
 //! and `/etc/fstab`. `chronik_state::stores::Unmounted` decides.
 
+mod former_data_dir;
 mod fstab;
 mod identity;
 mod notes;
@@ -22,6 +23,7 @@ use chronik_state::stores::{DataDisk, DiskFacts, MountEvidence, Unmounted, Unmou
 use chronik_tier::Location;
 use tracing::warn;
 
+use self::former_data_dir::Setup;
 use self::notes::Notes;
 
 /// With this file in a directory, an operator lets the node use it on the disk where it lies now.
@@ -36,6 +38,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 pub(crate) struct Mounts {
     notes: Notes,
     directories: Vec<Examined>,
+    /// `None` without a configuration file.
+    setup: Option<Setup>,
+    former_data_dir: Option<Problem>,
     /// An empty node gets the records of its leader, or those of a journal.
     recovers: bool,
     has_peers: bool,
@@ -72,18 +77,20 @@ impl Mounts {
         let (listed, deadline) = (fstab::mount_points(), Instant::now() + EXAMINED_WITHIN);
         let begin = |(index, (path, is_further_store)): (usize, (PathBuf, bool))| {
             let outer = paths[..index].iter().map(|(outer, _)| outer.clone()).find(|outer| path.starts_with(outer));
-            let (sender, receiver) = mpsc::channel();
             let (notes, listed, data_dir) = (notes.clone(), listed.clone(), data_dir.clone());
-            let run = move || _ = sender.send(Examined::of(path, outer, is_further_store, &notes, &listed, &data_dir));
-            let _ = std::thread::Builder::new().name("mounts".to_owned()).spawn(run);
-            receiver
+            look_until(deadline, move || Examined::of(path, outer, is_further_store, &notes, &listed, &data_dir))
         };
         let running = Vec::from_iter(paths.iter().cloned().enumerate().map(begin));
-        let end = |receiver: &mpsc::Receiver<Examined>| {
-            receiver.recv_timeout(deadline.saturating_duration_since(Instant::now())).ok()
-        };
+        let setup =
+            file.map(|file| Setup { file: absolute(file), data_dir: absolute(&data_dir), node_id: config.node_id });
+        let comparison = setup.clone().map(|setup| {
+            let notes = notes.clone();
+            look_until(deadline, move || setup.examine(&notes))
+        });
         Mounts {
-            directories: running.iter().filter_map(end).collect(),
+            directories: running.into_iter().filter_map(|end| end()).collect(),
+            setup,
+            former_data_dir: comparison.and_then(|end| end()?),
             notes,
             has_peers: config.cluster.is_some(),
             recovers: config.follows()
@@ -97,7 +104,8 @@ impl Mounts {
             .into_iter()
             .flat_map(|verdict| self.problems(verdict))
             .chain(self.wrong_disk())
-            .chain(self.accepted());
+            .chain(self.accepted())
+            .chain(self.former_data_dir.clone());
         problems.map(|problem| Problem::warning(Code::Disk, problem.what).why(problem.why).fix(problem.fix)).collect()
     }
 
@@ -115,7 +123,8 @@ impl Mounts {
         if let Some(problem) = self.wrong_disk().filter(|_| !self.has_peers) {
             return Err(problem);
         }
-        for problem in self.problems(UnmountedUse::Doubtful).chain(self.wrong_disk()).chain(self.accepted()) {
+        let doubts = self.problems(UnmountedUse::Doubtful).chain(self.wrong_disk()).chain(self.accepted());
+        for problem in doubts.chain(self.former_data_dir.clone()) {
             warn!("{}: {}. Fix: {}", problem.what, problem.why, problem.fix);
         }
         for directory in &self.directories {
@@ -141,8 +150,11 @@ impl Mounts {
         self.replaced_disk().is_some()
     }
 
-    /// Notes the disk of a `data_dir` that was empty at the start, and now belongs to a cluster.
+    /// Notes that `data_dir` belongs to a cluster, with its disk if it was empty at the start.
     pub(crate) fn on_ready(&self) {
+        if let Some(Setup { file, data_dir, .. }) = &self.setup {
+            self.notes.set_data_dir_of(file, data_dir);
+        }
         for Examined { path, data_disk, .. } in &self.directories {
             if let Some((mount_point, _)) = data_disk.as_ref().filter(|(_, disk)| disk.is_empty) {
                 self.notes.set_disk(path, mount_point, identity::of(mount_point, path));
@@ -301,6 +313,16 @@ impl Examined {
         });
         Examined { path, is_further_store, mounted, missing, data_disk }
     }
+}
+
+/// Begins a look at a disk on a thread of its own. Returns a function that waits for its result until the `deadline`.
+fn look_until<T: Send + 'static>(
+    deadline: Instant,
+    look: impl FnOnce() -> T + Send + 'static,
+) -> impl FnOnce() -> Option<T> {
+    let (sender, receiver) = mpsc::channel();
+    let _ = std::thread::Builder::new().name("mounts".to_owned()).spawn(move || _ = sender.send(look()));
+    move || receiver.recv_timeout(deadline.saturating_duration_since(Instant::now())).ok()
 }
 
 /// Returns whether a directory is on another device than its parent; none if the system does not say.

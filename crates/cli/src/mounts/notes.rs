@@ -16,6 +16,8 @@ const FILE_SYSTEM: &str = ".file-system";
 const CREATED: &str = ".created";
 const CHANGED: &str = ".changed";
 const REPLACED: &str = ".replaced";
+/// Follows the path of a configuration file.
+const DATA_DIR: &str = ".data-dir";
 
 /// See the module.
 #[derive(Clone)]
@@ -76,6 +78,22 @@ impl Notes {
 
     pub(super) fn set_replaced(&self, data_dir: &Path, mount_point: &Path) {
         self.note(&data_dir.join(REPLACED), mount_point, &format!("{}\n", data_dir.display()));
+    }
+
+    /// Returns the `data_dir` in which the last node with this configuration `file` has belonged to a cluster.
+    pub(super) fn data_dir_of(&self, file: &Path) -> Option<PathBuf> {
+        let name = self.file_name(&file.join(DATA_DIR));
+        let text = self.places.iter().find_map(|place| fs::read_to_string(place.join(&name)).ok())?;
+        text.strip_suffix('\n').map(PathBuf::from)
+    }
+
+    /// A failure costs only a warning of a later start, and so is not logged.
+    pub(super) fn set_data_dir_of(&self, file: &Path, data_dir: &Path) {
+        if self.data_dir_of(file).as_deref() != Some(data_dir) {
+            let (subject, text) = (file.join(DATA_DIR), format!("{}\n", data_dir.display()));
+            self.remove(&subject);
+            _ = self.places.iter().find(|place| write(place, &self.file_name(&subject), &text).is_ok());
+        }
     }
 
     fn number(&self, subject: &Path) -> Option<u64> {
