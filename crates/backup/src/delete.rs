@@ -15,6 +15,7 @@ use crate::progress::Observer;
 use pins::{Clock, Pins};
 use whole_copies::WholeCopies;
 
+mod compaction;
 mod histories;
 mod other_backups;
 mod pins;

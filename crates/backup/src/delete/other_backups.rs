@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::slice;
 
-use chronik_log::batch::batches;
 use chronik_state::backup::uncovered;
 use chronik_tier::backup::{BackupError, Chunk, Partition, Repository, Topic};
 use chronik_units::text::{harmless, listed};
 
+use super::compaction::is_newly_compacted;
 use super::stored_chunks::StoredChunks;
-use crate::chain::is_damage;
 use crate::divergence::{Damaged, diverged, ends_of};
 use crate::error::Error;
 use crate::progress::Observer;
@@ -131,9 +130,7 @@ impl LastCopy {
             if rest == *offsets || !chunks.is_whole_by(&kept.id, (index, partition), replaces).await? {
                 continue;
             }
-            let is_thinned = !self.topic.is_compacted()
-                && (kept.is_compacted() || has_fewer_bytes((&kept.id, index), (partition, own), repository).await?);
-            if !is_thinned {
+            if !is_newly_compacted((kept, &self.topic), index as usize, repository).await? {
                 rests.push((index as usize, rest));
             }
         }
@@ -144,33 +141,6 @@ impl LastCopy {
         }
         Ok(())
     }
-}
-
-/// Returns whether the `kept` partition is smaller at the offsets that both have, as after a compaction by mistake.
-async fn has_fewer_bytes(
-    (topic_id, index): (&str, i32),
-    (kept, deleted): (&Partition, &Partition),
-    repository: &Repository,
-) -> Result<bool, Error> {
-    let is_within = |chunk: &&Chunk| kept.start_offset <= chunk.start_offset && chunk.end_offset <= kept.end_offset;
-    let within = Vec::from_iter(deleted.chunks.iter().filter(is_within));
-    let Some((first, last)) = within.first().zip(within.last()) else { return Ok(false) };
-    let mut kept_bytes = 0;
-    for chunk in kept.chunks.iter().filter(|it| it.end_offset > first.start_offset && it.start_offset < last.end_offset)
-    {
-        if chunk.end_offset <= last.end_offset {
-            kept_bytes += chunk.size_bytes;
-            continue;
-        }
-        // Later records would make up for the missing ones.
-        let bytes = match repository.read_chunk(&chunk.key(topic_id, index), chunk).await {
-            Err(error) if is_damage(&error) => return Ok(true),
-            read => read?,
-        };
-        let earlier = batches(&bytes).flatten().filter(|batch| batch.last_offset() < last.end_offset);
-        kept_bytes += earlier.map(|batch| batch.bytes().len() as u64).sum::<u64>();
-    }
-    Ok(kept_bytes < within.iter().map(|chunk| chunk.size_bytes).sum())
 }
 
 async fn continues(later: &Topic, earlier: &Topic, repository: &Repository) -> Result<bool, Error> {
