@@ -227,6 +227,11 @@ impl Schema {
         }
     }
 
+    /// Returns the title of a JSON Schema. Kafka Connect puts that of an optional value into a branch.
+    pub fn title(&self) -> Option<&str> {
+        if let Parsed::Json(schema) = &self.parsed { schema.title() } else { None }
+    }
+
     /// Returns whether the values of a payload with this [`Payload::message`] may be those of an earlier message of the schema.
     pub fn has_twin(&self, message: usize) -> bool {
         matches!(&self.parsed, Parsed::Protobuf(protobuf) if protobuf.has_twin(message))

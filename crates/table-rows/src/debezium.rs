@@ -1,34 +1,52 @@
 //! Recognizes Debezium's records in a table that does not unwrap them, as after its transformation `ExtractNewRecordState`.
 
-use chronik_schema::{Field, Type};
+use chronik_schema::{Schema, Struct, Type};
 
+use crate::placeholder::{DELETED, properties};
 use crate::record::Record;
 
+/// The transformation can add this field to a row, for the `op` of its change event.
+pub(crate) const ADDED_OPERATION: &str = "__op";
 /// Debezium 3 gives each record headers with this prefix, whichever converter writes it.
 const HEADER_PREFIX: &[u8] = b"__debezium.context.";
-/// The transformation adds these to a row.
-const ADDED_FIELDS: [&str; 2] = ["__deleted", "__op"];
+/// Debezium names the schema of a row `PREFIX.SCHEMA.TABLE.Value`.
+const ROW_SUFFIX: &str = ".Value";
 const EVENT_FIELDS: [&str; 4] = ["before", "after", "op", "source"];
 
-/// Returns whether a struct has the columns of a database's table. Debezium names it `PREFIX.SCHEMA.TABLE.Value`.
-pub(crate) fn is_row(name: &str, fields: &[Field]) -> bool {
-    name.ends_with(".Value") || fields.iter().any(|field| ADDED_FIELDS.contains(&field.name.as_str()))
+/// Returns whether the type of a whole value is that of a row, or of a change event.
+pub(crate) fn is_value(tree: &Type) -> bool {
+    let is_row = |value: &Struct| {
+        value.name.ends_with(ROW_SUFFIX) || [DELETED, ADDED_OPERATION].iter().any(|name| value.position(name).is_some())
+    };
+    has_struct(tree, &is_row) || is_event(tree)
 }
 
-/// Returns whether a type is that of such a row, or of a change event.
-pub(crate) fn is_value(kind: &Type) -> bool {
-    match kind {
-        Type::Struct(value) => {
-            is_row(&value.name, &value.fields) || EVENT_FIELDS.iter().all(|name| value.position(name).is_some())
-        }
-        Type::Union(branches) => branches.iter().any(|branch| is_value(&branch.kind)),
+pub(crate) fn is_event(tree: &Type) -> bool {
+    has_struct(tree, &|value| EVENT_FIELDS.iter().all(|name| value.position(name).is_some()))
+}
+
+/// The type of a JSON Schema has no name.
+pub(crate) fn has_title_of_row(schema: &Schema) -> bool {
+    schema.title().is_some_and(|title| title.ends_with(ROW_SUFFIX))
+}
+
+/// Other producers pass these headers on. So they count only in an upsert table, which stands for a table of a database.
+pub(crate) fn has_header(record: &Record<'_>) -> bool {
+    record.headers.iter().any(|(key, _)| key.starts_with(HEADER_PREFIX))
+}
+
+/// Returns the letter of the operation in the JSON of a row or of a change event.
+pub(crate) fn operation(json: &str) -> Option<u8> {
+    let found = properties(json);
+    let is_event = || EVENT_FIELDS.iter().all(|name| found.contains_key(*name));
+    let text = found.get(ADDED_OPERATION).or_else(|| found.get("op").filter(|_| is_event()))?;
+    if let [b'"', letter, b'"'] = text.get().as_bytes() { Some(*letter) } else { None }
+}
+
+fn has_struct(tree: &Type, is_wanted: &dyn Fn(&Struct) -> bool) -> bool {
+    match tree {
+        Type::Struct(value) => is_wanted(value),
+        Type::Union(branches) => branches.iter().any(|branch| has_struct(&branch.kind, is_wanted)),
         _ => false,
-    }
-}
-
-impl Record<'_> {
-    /// Returns whether the headers name Debezium as the producer.
-    pub fn has_header_of_debezium(&self) -> bool {
-        self.headers.iter().any(|(key, _)| key.starts_with(HEADER_PREFIX))
     }
 }

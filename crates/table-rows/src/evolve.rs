@@ -9,7 +9,6 @@ use chronik_iceberg::{Field as Column, Type as ColumnType};
 use chronik_schema::{Field, RecordError, Struct, Type};
 
 use crate::convert::{column_type, compound_type};
-use crate::debezium;
 use crate::identity::{Compared, Evidence, Names, Rivals, Scope, assign, needs_other_name, wanted_name};
 use crate::inherited;
 use crate::layout::{Layout, ROOT_ID};
@@ -28,6 +27,8 @@ pub(crate) struct Source<'a> {
     /// The column for a value that has no fields.
     pub(crate) only_column: &'static str,
     pub(crate) unwraps_debezium: bool,
+    /// The values are its rows or change events, unwrapped or not.
+    pub(crate) is_of_debezium: bool,
     /// New columns get a [`FirstUse`].
     pub(crate) arranges_columns: bool,
     /// The columns after this one are of skipped versions, and in no file. They stay only if this schema needs them.
@@ -288,8 +289,7 @@ impl Evolver<'_> {
         // first of its type that follows.
         let may_be_renamed = || {
             let is_reported = self.before.origins.values().any(|other| other.split_from == Some(column.id));
-            let is_row = || members.struct_name.is_some_and(|name| debezium::is_row(name, members.fields));
-            (self.source.unwraps_debezium || is_row() || scope.follows_on_number(field, origin))
+            (self.source.is_of_debezium || scope.follows_on_number(field, origin))
                 && can_hold(&column.kind, &field.kind)
                 && !is_reported
         };

@@ -9,10 +9,11 @@
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
 //! - `error`, `limits`, `numbers`, `record`, `span`
-//! - `checksum`, `debezium`, `layout`, `mapping`
+//! - `checksum`, `layout`, `mapping`
 //! - `chunk`, `identity`, `paths`, `step`
 //! - `inherited`
 //! - `arrange`, `convert`, `input`, `placeholder`, `row_group`, `statistics`
+//! - `debezium`
 //! - `evolve`, `file`, `keys`, `shred`
 //! - `versions`
 //! - `retired`

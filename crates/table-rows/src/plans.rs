@@ -1,5 +1,6 @@
 //! Finds the schema of a value, and keeps the plan for each schema.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -13,7 +14,7 @@ use serde::de::IgnoredAny;
 use crate::debezium;
 use crate::evolve::{Source, evolve};
 use crate::limits::COLUMNS_MAX;
-use crate::mapping::{Mapping, TEXT_COLUMN, Undeclared, VALUE_COLUMN};
+use crate::mapping::{Mapping, RAW_FIELD_ID, TEXT_COLUMN, Undeclared, VALUE_COLUMN};
 use crate::paths::Paths;
 use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
 use crate::retired::{Retired, with_retired};
@@ -31,7 +32,7 @@ pub(crate) struct Plans {
     pub(crate) mapping: Mapping,
     /// The columns have changed since this was last reset.
     pub(crate) has_new_columns: bool,
-    /// A schema has shown that Debezium writes the values.
+    /// The configs, a schema or a header have shown that Debezium writes the values.
     pub(crate) has_met_debezium: bool,
     unwraps_debezium: bool,
     arranges_columns: bool,
@@ -51,6 +52,8 @@ pub(crate) struct Plan {
     encoding: Encoding,
     tree: Type,
     step: Step,
+    /// The tree is that of Debezium's change event.
+    is_event: bool,
     /// A record with a later timestamp changes the first use of no column.
     earliest_ms: AtomicI64,
 }
@@ -101,7 +104,7 @@ impl Plans {
         Self {
             mapping,
             has_new_columns: false,
-            has_met_debezium: false,
+            has_met_debezium: unwraps_debezium,
             unwraps_debezium,
             arranges_columns,
             by_id,
@@ -269,9 +272,10 @@ impl Plans {
         }
         let tree = schema.tree(message);
         let types_envelope = tree.as_ref().is_ok_and(describes_envelope);
+        let mut replaced = BTreeSet::new();
         let (has_retired, tree, retired) = match tree {
             Ok(latest) if framed.is_none() && !self.unwraps_debezium && !lookup.skips_retired => {
-                let (tree, retired) = with_retired(latest.clone(), id, &self.mapping, lookup.schemas)?;
+                let (tree, retired) = with_retired(latest.clone(), id, &self.mapping, lookup.schemas, &mut replaced)?;
                 (tree != latest, Ok(tree), retired)
             }
             other => (false, other, None),
@@ -288,11 +292,18 @@ impl Plans {
             // The dropped properties may be too many for the table.
             Err(_) if has_retired => {
                 let latest = schema.tree(message)?;
-                let (_, dropped) = with_retired(latest.clone(), id, &Mapping::default(), lookup.schemas)?;
+                let (_, dropped) =
+                    with_retired(latest.clone(), id, &Mapping::default(), lookup.schemas, &mut replaced)?;
                 self.plan(Ok(latest), encoding(dropped, false), lookup)?
             }
             planned => planned,
         };
+        // Debezium sends a renamed column as a new one, and the earlier one stays filled here.
+        for origin in
+            self.mapping.origins.values_mut().filter(|it| self.has_met_debezium && replaced.contains(&it.name))
+        {
+            origin.split_from.get_or_insert(RAW_FIELD_ID);
+        }
         self.by_schema.insert(key, planned.clone());
         Ok(planned?)
     }
@@ -365,11 +376,14 @@ impl Plans {
             Ok(tree) => tree,
             Err(error) => return Ok(Err(error)),
         };
+        self.has_met_debezium |= debezium::is_value(&tree)
+            || matches!(&encoding, Encoding::Registered { schema, .. } if debezium::has_title_of_row(schema));
         let source = Source {
             tree: &tree,
             schema_id,
             only_column,
             unwraps_debezium,
+            is_of_debezium: self.has_met_debezium,
             arranges_columns,
             last_used_column_id: None,
             compared: None,
@@ -393,8 +407,13 @@ impl Plans {
         }
         (self.mapping, self.paths) = (mapping, None);
         self.bytes += plan_bytes(&tree);
-        self.has_met_debezium |= debezium::is_value(&tree);
-        Ok(Ok(Arc::new(Plan { encoding, tree, step, earliest_ms: AtomicI64::new(i64::MAX) })))
+        Ok(Ok(Arc::new(Plan {
+            encoding,
+            is_event: debezium::is_event(&tree),
+            tree,
+            step,
+            earliest_ms: AtomicI64::new(i64::MAX),
+        })))
     }
 
     /// Returns whether earlier versions have some of a value's `undeclared` properties, with types that fit. The next plan gives them columns.
@@ -413,14 +432,14 @@ impl Plans {
     }
 
     /// Notes the properties that a row has only in `_raw`. A dropped one gets there if it does not fit its earlier type, and one
-    /// `of_debezium` may be a column that the database has renamed.
-    pub(crate) fn note_undeclared(&mut self, plan: &Plan, undeclared: &Undeclared, of_debezium: bool) {
+    /// of Debezium may be a column that the database has renamed.
+    pub(crate) fn note_undeclared(&mut self, plan: &Plan, undeclared: &Undeclared) {
         self.mapping.note_undeclared(undeclared);
         for property @ (_, name) in undeclared {
             let paths = self.paths.get_or_insert_with(|| Paths::of(&self.mapping));
             let is_retired =
                 matches!(&plan.encoding, Encoding::Registered { retired: Some(it), .. } if it.names.contains(name));
-            let is_missed = |(path, has_column)| (is_retired || has_column || of_debezium).then_some(path);
+            let is_missed = |(path, has_column)| (is_retired || has_column || self.has_met_debezium).then_some(path);
             let path = paths.of_property(*property).and_then(is_missed);
             self.mapping.raw_paths.extend(path.filter(|_| self.mapping.raw_paths.len() < COLUMNS_MAX));
         }
@@ -461,6 +480,7 @@ impl Plan {
 
     pub(crate) fn shred<'a>(&'a self, payload: Payload<'_>, shredder: &mut Shredder<'a>) -> Result<(), RecordError> {
         let place = Place::of(&self.step);
+        shredder.is_event = self.is_event;
         match &self.encoding {
             Encoding::Registered { schema, .. } => schema.visit(&self.tree, payload, shredder, place),
             Encoding::Connect | Encoding::Change => visit_json(&self.tree, payload.bytes, shredder, place),

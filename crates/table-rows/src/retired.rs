@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use chronik_iceberg::Field as Column;
-use chronik_schema::{Format, SchemaId, Type};
+use chronik_schema::{Field, Format, SchemaId, Type};
 
 use crate::evolve::{can_hold, optional};
 use crate::inherited::members;
@@ -21,13 +21,17 @@ pub(crate) struct Retired {
 }
 
 /// Returns the `tree` of the version `id`, with those properties of the earlier versions that have a column or [need one](Mapping::inherited_properties).
+/// `replaced` gets the names of those among them whose type a later property has, as after a rename.
 pub(crate) fn with_retired(
     tree: Type,
     id: i32,
     mapping: &Mapping,
     schemas: &mut dyn Schemas,
+    replaced: &mut BTreeSet<String>,
 ) -> Result<(Type, Option<Retired>), Unavailable> {
-    let (used, names) = with_earlier(tree.clone(), id, mapping, schemas)?;
+    let (used, found) = with_earlier(tree.clone(), id, mapping, schemas)?;
+    replaced.extend(found.replaced);
+    let names = found.unused;
     if names.is_empty() {
         return Ok((used, None));
     }
@@ -35,35 +39,43 @@ pub(crate) fn with_retired(
     Ok((used, Some(Retired { names, tree: with_earlier(tree, id, &all, schemas)?.0 })))
 }
 
-/// Also returns the hashed names of the properties that it leaves out.
+/// The properties that only earlier versions have.
+#[derive(Default)]
+struct Dropped {
+    /// The hashed names of those that the tree leaves out.
+    unused: BTreeSet<u32>,
+    /// See [`with_retired`].
+    replaced: BTreeSet<String>,
+}
+
 fn with_earlier(
     mut tree: Type,
     id: i32,
     mapping: &Mapping,
     schemas: &mut dyn Schemas,
-) -> Result<(Type, BTreeSet<u32>), Unavailable> {
-    let mut unused = BTreeSet::new();
+) -> Result<(Type, Dropped), Unavailable> {
+    let mut dropped = Dropped::default();
     let earlier = Vec::from_iter(schemas.live_versions(id)?.into_iter().take_while(|version| *version != id));
     for version in earlier.into_iter().rev().take(EARLIER_MAX) {
         let found = schemas.by_id(SchemaId::Id(version))?.filter(|found| found.schema.format() == Format::Json);
         if let Some(Ok(earlier)) = found.map(|found| found.schema.tree(0)) {
-            add(&mut tree, &earlier, &mapping.fields, mapping, &mut unused);
+            add(&mut tree, &earlier, &mapping.fields, mapping, &mut dropped);
         }
     }
-    Ok((tree, unused))
+    Ok((tree, dropped))
 }
 
 /// `columns` are those of the first struct within the types.
-fn add(kind: &mut Type, earlier: &Type, columns: &[Column], mapping: &Mapping, unused: &mut BTreeSet<u32>) {
+fn add(kind: &mut Type, earlier: &Type, columns: &[Column], mapping: &Mapping, dropped: &mut Dropped) {
     let branch = optional(kind).map(|(position, _)| position);
     match (kind, optional(earlier).map_or(earlier, |(_, inner)| inner)) {
         (Type::Union(branches), earlier) => {
             branch
                 .into_iter()
-                .for_each(|position| add(&mut branches[position].kind, earlier, columns, mapping, unused));
+                .for_each(|position| add(&mut branches[position].kind, earlier, columns, mapping, dropped));
         }
         (Type::List(own), Type::List(earlier)) | (Type::Map(_, own), Type::Map(_, earlier)) => {
-            add(own, earlier, columns, mapping, unused);
+            add(own, earlier, columns, mapping, dropped);
         }
         (kind @ Type::Struct(_), Type::Struct(earlier)) => {
             let Type::Struct(own) = kind else { return };
@@ -80,12 +92,15 @@ fn add(kind: &mut Type, earlier: &Type, columns: &[Column], mapping: &Mapping, u
                         &field.kind,
                         column.map_or(&[], |it| members(&it.kind)),
                         mapping,
-                        unused,
+                        dropped,
                     ),
                     None if column.is_some() || mapping.inherited_properties.contains(&name_hash(&field.name)) => {
+                        let follows =
+                            |later: &Field| later.kind == field.kind && earlier.position(&later.name).is_none();
+                        dropped.replaced.extend(own.fields.iter().any(follows).then(|| field.name.clone()));
                         fields.push(field.clone());
                     }
-                    None => _ = unused.insert(name_hash(&field.name)),
+                    None => _ = dropped.unused.insert(name_hash(&field.name)),
                 }
             }
             if own.meaning.is_none() {

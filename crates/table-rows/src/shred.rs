@@ -4,6 +4,7 @@ use chronik_schema::{Container, Primitive, RecordError, Scalar, Visitor};
 
 use crate::chunk::Cell;
 use crate::convert::{self, Conversion, Parts, out_of_range};
+use crate::debezium::ADDED_OPERATION;
 use crate::layout::{ROOT, ROOT_ID};
 use crate::limits::ROW_BYTES_MAX;
 use crate::mapping::{ROW_UNDECLARED_MAX, Undeclared, name_hash};
@@ -19,6 +20,10 @@ pub(crate) struct Shredder<'a> {
     has_row: bool,
     /// The letter in Debezium's `op`.
     operation: Option<u8>,
+    /// The value is a change event, whose `op` has a column unless the table unwraps.
+    pub(crate) is_event: bool,
+    /// That column, or the one of `__op`, once it has come.
+    operation_column: Option<i32>,
     parts: Parts,
     conversion: Conversion,
     /// Only in an upsert table.
@@ -61,6 +66,8 @@ impl<'a> Shredder<'a> {
             visited: 0,
             has_row: false,
             operation: None,
+            is_event: false,
+            operation_column: None,
             parts: Parts::default(),
             conversion: Conversion::default(),
             placeholders: is_upsert.then(Placeholders::default),
@@ -128,6 +135,12 @@ impl<'a> Shredder<'a> {
     fn look_for_placeholder(&mut self, place: Place<'_>, value: Scalar<'_>) {
         self.marks_deletion |=
             self.deleted_column == Some(place.column) && matches!(value, Scalar::Boolean(true) | Scalar::Text("true"));
+        if self.operation_column == Some(place.column)
+            && let Scalar::Text(text) = value
+            && let [letter] = text.as_bytes()
+        {
+            self.operation.get_or_insert(*letter);
+        }
         match &mut self.placeholders {
             Some(placeholders) if place.is_part => placeholders.part(place.column, value),
             Some(placeholders) if place.column != ROOT_ID && place.step.id == place.column => {
@@ -195,6 +208,12 @@ impl<'a> Visitor for Shredder<'a> {
         self.has_column |= matches!(place.step.action, Action::Struct);
         if place.step.node == ROOT && name == DELETED {
             self.deleted_column = Some(step.column());
+        }
+        if place.step.node == ROOT
+            && place.step.action == Action::Struct
+            && (name == ADDED_OPERATION || (self.is_event && name == "op"))
+        {
+            self.operation_column = Some(step.column());
         }
         if self.group.is_written(step.node) {
             return Err(RecordError::new("the object has this property twice"));

@@ -2,6 +2,7 @@
 
 use chronik_schema::RecordError;
 
+use crate::debezium;
 use crate::error::FileError;
 use crate::file::{FileWriter, ParquetFile};
 use crate::limits::{CHUNKS_MAX, HEADERS_MAX, ROW_BYTES_MAX, row_group_bytes};
@@ -81,6 +82,7 @@ impl RowWriter {
             return Ok(Pushed::FileFull);
         }
         self.unchanged.clear();
+        self.plans.has_met_debezium |= self.options.is_upsert && debezium::has_header(record);
         let mut lookup = Lookup { schemas, may_change_columns: self.rows == 0, skips_retired: false, schema_id: None };
         let (keeps_raw, error) = match self.write_value(record, &mut lookup) {
             Err(Obstacle::NeedsNewFile) => return Ok(Pushed::FileFull),
@@ -131,7 +133,7 @@ impl RowWriter {
         self.marks_deletion
     }
 
-    /// Returns whether the schema of a value has shown that Debezium writes them.
+    /// Returns whether a schema or a header has shown that Debezium writes the records, or the table unwraps them.
     pub fn has_met_debezium(&self) -> bool {
         self.plans.has_met_debezium
     }
@@ -184,16 +186,23 @@ impl RowWriter {
         }
         let keeps_raw = shredder.is_lossy() || plan.needs_raw(value, text);
         self.flaw = shredder.flaw(text.starts_with(b"{") && text.ends_with(b"}"));
-        let of_debezium = !shredder.undeclared.is_empty()
-            && (self.options.unwraps_debezium || self.plans.has_met_debezium || record.has_header_of_debezium());
-        self.plans.note_undeclared(&plan, &shredder.undeclared, of_debezium);
+        self.plans.note_undeclared(&plan, &shredder.undeclared);
         self.plans.mapping.numbers.add(&shredder.numbers, lookup.schema_id.unwrap_or(0));
         self.is_creation = shredder.is_creation();
         self.marks_deletion = shredder.marks_deletion();
         self.unchanged = shredder.into_unchanged()?;
         let may_be_undeclared = plan.is_text() || keeps_raw;
-        self.marks_deletion |=
-            !self.unchanged.is_empty() && may_be_undeclared && str::from_utf8(text).is_ok_and(marks_deletion);
+        if !self.unchanged.is_empty()
+            && may_be_undeclared
+            && let Ok(json) = str::from_utf8(text)
+        {
+            self.marks_deletion |= marks_deletion(json);
+            match debezium::operation(json) {
+                Some(b'c') => self.is_creation = true,
+                Some(b'r') => self.unchanged.clear(),
+                _ => {}
+            }
+        }
         Ok(Value::Written { keeps_raw })
     }
 

@@ -252,10 +252,7 @@ impl Converter {
         if is_copy && self.registry.may_be_behind && value.is_some_and(needs_latest_schema) {
             return Err(Trouble::LacksSchemas);
         }
-        if let Some(Keys { sample, .. }) = &mut self.keys {
-            self.progress.note_debezium(|| record.has_header_of_debezium());
-            key_schemas::check(&record, sample, &mut self.progress, &mut self.registry, self.reading)?;
-        }
+        self.check_key(&record)?;
         if !read.is_cut {
             return self.push(&record, |rows, registry| rows.push(&record, registry));
         }
@@ -264,6 +261,11 @@ impl Converter {
             self.budget.record_bytes >> 20
         );
         self.push(&record, |rows, _| rows.push_unreadable(&record, &reason))
+    }
+
+    fn check_key(&mut self, record: &Record<'_>) -> Result<(), Trouble> {
+        let Some(Keys { sample, .. }) = &mut self.keys else { return Ok(()) };
+        key_schemas::check(record, sample, &mut self.progress, &mut self.registry, self.reading)
     }
 
     /// Gives each record of a damaged batch a bad row without its bytes. Returns the next offset.
@@ -324,7 +326,9 @@ impl Converter {
                 Pushed::Unavailable => return Err(Trouble::Wait(std::mem::take(&mut self.registry.failure))),
             }
         };
-        self.progress.note_debezium(|| self.rows.has_met_debezium());
+        if self.rows.has_met_debezium() && self.progress.note_debezium() {
+            self.check_key(record)?;
+        }
         if let Some(has_json) = self.registry.has_json_subject.take() {
             self.progress.pass_subject(has_json, record.partition as usize, record.offset, self.reading)?;
         }

@@ -51,9 +51,7 @@ pub(crate) fn value_form(key: &[u8]) -> Option<u32> {
 /// Returns the fingerprint of the names after the first in a key that reads `Struct{a=1,b=2}`. `None` for other keys, and if
 /// a value evidently has `=`, as in `Struct{dn=cn=a,ou=b}`.
 pub(crate) fn further_names(key: &[u8]) -> Option<u32> {
-    let is_name = |text: &&[u8]| {
-        !text.is_empty() && text.iter().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | 0x80..))
-    };
+    let is_name = |text: &&[u8]| text.first().is_some_and(|first| *first != b' ');
     let mut hash = 1;
     for (index, part) in key.strip_prefix(b"Struct{")?.split(|byte| *byte == b',').enumerate() {
         let mut pieces = part.split(|byte| *byte == b'=');

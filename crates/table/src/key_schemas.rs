@@ -40,8 +40,10 @@ pub(crate) fn check(
             progress.key_values.extend(sample.and_then(key_columns::value_form));
         }
         progress.pass_key_schema(schema(form, KeyList::Values), reading)?;
-        if let Some(names) = key_columns::further_names(key) {
-            if progress.key_names.is_empty() && progress.key_values.len() == 1 {
+        // A table of an earlier version that has accepted several forms would stop for each again.
+        let compares_names = progress.key_values.len() == 1 || !progress.key_names.is_empty();
+        if let Some(names) = key_columns::further_names(key).filter(|_| compares_names) {
+            if progress.key_names.is_empty() {
                 progress.key_names.extend(sample.and_then(key_columns::further_names));
             }
             progress.pass_key_schema(schema(names, KeyList::Names), reading)?;

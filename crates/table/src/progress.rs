@@ -73,6 +73,8 @@ struct Stored {
     key_names: Vec<u32>,
     #[serde(default, skip_serializing_if = "is_default")]
     debezium: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    guessed_sequence: i64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     reached_key_schemas: Vec<((usize, u8), usize)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -193,6 +195,7 @@ pub(crate) fn properties(progress: &Progress) -> Properties {
         doubted_ends: progress.doubted_ends.iter().map(|(partition, end)| (*partition, *end)).collect(),
         recent_ms: (progress.is_partial && !progress.lacks_recent_times).then(|| recent_ms.collect()),
         guessed_rows: progress.guessed_rows,
+        guessed_sequence: progress.guessed_sequence,
         bad_sequence: progress.bad_sequence,
         stale_sequence: progress.stale_sequence,
         old_rows: progress.has_old_rows,
@@ -297,7 +300,7 @@ fn parse(json: &str) -> Option<Progress> {
         is_first_copy: stored.first_copy,
         has_guessed_order: stored.guessed_order,
         guessed_rows: stored.guessed_rows,
-        guessed_sequence: 0,
+        guessed_sequence: stored.guessed_sequence,
         bad_sequence: stored.bad_sequence,
         stale_sequence: stored.stale_sequence,
         has_old_rows: stored.old_rows,

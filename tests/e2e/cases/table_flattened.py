@@ -4,8 +4,9 @@ import json
 
 from harness.context import equal
 from harness.registry import case
-from harness.schema_registry import Registry
-from harness.tables import resume, send, until
+from harness.schema_registry import Registry, framed
+from harness.table_readers import Readers
+from harness.tables import PLACEHOLDER, resume, send, until
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
 UPSERT = {"chronik.table": "upsert", "chronik.table.interval.ms": "50"}
@@ -78,3 +79,50 @@ def a_further_column_in_the_text_of_a_struct_stops_the_table(cx):
     assert "other columns" in until(cx.broker, topic, state="stopped")["reason"]
     resume(cx.broker, topic)
     until(cx.broker, topic, state="running", rows=4)
+    # The further column may be one that takes nulls.
+    send(cx, topic, [("Struct{id=b}", event(id="b")), ("Struct{id=c,shop=7}", event(id="c", shop=7))])
+    until(cx.broker, topic, state="running", rows=6)
+
+
+def json_schema(column, **more):
+    return {"type": "object", "additionalProperties": False, "properties": {column: {"type": "string"}}, **more}
+
+
+@case(**OWN)
+def a_rename_in_a_json_schema_is_reported(cx):
+    registry = Registry(cx.broker)
+    registry.call("PUT", "/config", {"compatibility": "NONE"})
+    for title, headers, has_id, is_reported in [
+        (ROW, None, True, True),
+        ("Order", HEADERS, True, True),
+        (ROW, None, False, True),
+        ("Order", None, False, False),
+    ]:
+        topic = cx.topic(1, UPSERT)
+        for rows, column in enumerate(["mail", "email"], 1):
+            optional = {"oneOf": [{"type": "null"}, json_schema(column, title=title)]}
+            schema_id, value = registry.register(f"{topic}-value", json.dumps(optional), schemaType="JSON"), json.dumps({column: "a"}).encode()
+            send(cx, topic, [(str(rows), framed(schema_id, value) if has_id else value)], headers=headers)
+            reason = until(cx.broker, topic, rows=rows)["reason"] or ""
+        equal("two columns" in reason, is_reported, (title, headers, has_id))
+
+
+@case(**OWN)
+def only_an_update_takes_the_value_of_an_earlier_row(cx):
+    def envelope(op, body):
+        return {"before": None, "after": {"body": body}, "source": {"db": "shop"}, "op": op}
+
+    text = {"type": "string", "optional": True}
+    row = {"type": "struct", "optional": True, "fields": [{"field": "body", **text}]}
+    source = {"type": "struct", "field": "source", "fields": [{"field": "db", **text}]}
+    schema = {"type": "struct", "fields": [{"field": "before", **row}, {"field": "after", **row}, source, {"field": "op", **text}]}
+    for write, read in [
+        (lambda op, body: flat("Order", body=body, __op=op), lambda row: row["body"]),
+        (lambda op, body: json.dumps({"body": body, "__op": op}), lambda row: json.loads(row["_text"])["body"]),
+        (lambda op, body: json.dumps({"schema": schema, "payload": envelope(op, body)}), lambda row: row["after"]["body"]),
+        (lambda op, body: json.dumps(envelope(op, body)), lambda row: json.loads(row["_text"])["after"]["body"]),
+    ]:
+        topic = cx.topic(1, UPSERT)
+        send(cx, topic, [(op, write("c", "old")) for op in "ucr"] + [(op, write(op, PLACEHOLDER)) for op in "ucr"])
+        until(cx.broker, topic, rows=3, behind_offsets=0, bad_rows=1)
+        equal({row["_key"]: read(row) for row in Readers.of(cx.broker).pyiceberg(topic)}, {b"u": "old", b"c": None, b"r": PLACEHOLDER})

@@ -25,6 +25,11 @@ const OBJECT: Kinds = 32;
 const ALL: Kinds = 63;
 
 impl JsonSchema {
+    pub(crate) fn title(&self) -> Option<&str> {
+        let branches = self.document.get("oneOf").and_then(Json::as_array).unwrap_or_default();
+        [&self.document].into_iter().chain(branches).find_map(|schema| schema.get("title")?.as_str())
+    }
+
     pub(crate) fn tree(&self) -> Result<Type, RecordError> {
         Builder { schema: self, enclosing: Vec::new(), growth: Growth::default() }.build(&[self.root], false)
     }

@@ -43,7 +43,7 @@ pub struct Progress {
     /// The rows that this may concern, at most. `u64::MAX` means all. A rebuilt table begins with the
     /// [doubtful ones](Table::doubtful_rows) of the old one.
     pub guessed_rows: u64,
-    /// No later snapshot has added a guess. It is not stored, so a writer begins with the snapshot that it has loaded.
+    /// No later snapshot has added a guess; 0 if an earlier version has stored the progress.
     pub guessed_sequence: i64,
     /// See [`Flaws`](super::Flaws).
     pub bad_sequence: i64,
@@ -196,7 +196,9 @@ impl Found {
                 own.offset = own.offset.min(offset);
             }
         }
-        progress.guessed_sequence = progress.sequence;
+        if progress.has_guessed_order && progress.guessed_sequence == 0 {
+            progress.guessed_sequence = progress.sequence;
+        }
         if progress.sequence == record.head.sequence {
             // `table resume` acknowledges it in the record.
             progress.has_guessed_order &= record.head.totals.has_guessed_order;

@@ -50,9 +50,11 @@ impl Progress {
         self.mode == Mode::Debezium || self.has_met_debezium
     }
 
-    /// Notes whether a record shows Debezium as its producer.
-    pub fn note_debezium(&mut self, is_shown: impl FnOnce() -> bool) {
-        self.has_met_debezium |= self.mode.is_upsert() && !self.has_primary_keys() && is_shown();
+    /// Notes that a record shows Debezium as its producer. Returns whether that changes the check of the keys.
+    pub fn note_debezium(&mut self) -> bool {
+        let is_news = self.mode.is_upsert() && !self.has_primary_keys();
+        self.has_met_debezium |= is_news;
+        is_news
     }
 
     /// Returns whether a key changes nothing. A schema whose return was accepted alternates with others on purpose, as when
@@ -61,6 +63,8 @@ impl Progress {
         let known = self.known_key_schemas(key);
         let is_expected = match known.iter().filter(|known| **known == key.fingerprint).count() {
             0 => false,
+            // Connect leaves out the name of a null.
+            1 if key.list == KeyList::Names => true,
             1 if self.has_primary_keys() && upheld(Rule::ReturningKeySchemasStopTables) => {
                 self.next_key_schema(key).is_some()
             }
