@@ -19,6 +19,7 @@ mod compaction;
 mod histories;
 mod other_backups;
 mod pins;
+mod policies;
 mod stored_chunks;
 mod whole_copies;
 
@@ -163,6 +164,7 @@ pub async fn expired(
         let compared = expired.clone();
         let histories =
             Box::pin(histories::spare_diverged(repository, &summaries, &damaged, &mut expired, observer)).await?;
+        Box::pin(policies::spare_changed(repository, &summaries, &mut expired, observer)).await?;
         let diverged = &compared - &expired;
         Box::pin(copies.spare_partitions(&diverged, &mut expired)).await?;
         // Only now, because a pin ends, and the backup that proves a loss has to outlast it.

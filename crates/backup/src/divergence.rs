@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::point::{LogKey, parse_id};
 
 /// Each is in memory whole.
-const PARALLEL_CHUNKS: usize = 8;
+pub(crate) const PARALLEL_CHUNKS: usize = 8;
 
 /// The end offset of each log with records, and the batch before it if that is known.
 pub(crate) type Ends = BTreeMap<LogKey, (i64, Option<LastBatch>)>;

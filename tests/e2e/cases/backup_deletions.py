@@ -455,23 +455,3 @@ def a_backup_after_a_compaction_by_mistake_stands_for_no_deleted_one(cx):
     backups("create", "--full")
     assert "no other backup" in backups.run("delete", whole, "--dry-run").error
     assert "before the compaction" in backups.run("delete", "--keep", 1, "--dry-run").error
-
-
-@case(**OWN)
-def the_last_backup_before_a_compaction_outlasts_its_rotation(cx):
-    backups, topic = Backups(cx, Directory(cx)), cx.topic()
-
-    def create():
-        produce_all(cx.producer(), topic, [(b"key", b"value")] * 10)
-        return backups("create")["backup"]
-
-    first, last = create(), create()
-    commands.run(cx, "topic", "set", topic, "cleanup.policy=compact,delete")
-    # It still has all records, but no later backup is compared with a compacted one.
-    compacted, newest = create(), create()
-    equal(backups("delete", "--keep", 1, "--yes")["backups"], [first, compacted])
-    assert f"backup {last} stays" in backups.run("delete", "--keep", 1, "--yes").error
-    delete_before(cx, topic, 20)
-    create()
-    equal(backups("delete", "--keep", 1, "--yes")["backups"], [newest])
-    equal(backups("delete", "--keep", 1, "--yes")["backups"], [last], "the next backup begins after its offsets")

@@ -1,6 +1,9 @@
-//! Tells whether compaction has begun between two backups, perhaps by mistake. The later one then stands for no records of the earlier.
+//! Tells whether a later backup has fewer records of a partition than an earlier one, at the offsets that both have.
+//!
+//! Only compaction, a repair and another history change the batches at an offset. So equal sizes prove equal records.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::ops::Range;
 
 use chronik_log::batch::batches;
 use chronik_tier::backup::{Chunk, Partition, Repository, Topic};
@@ -8,63 +11,72 @@ use chronik_tier::backup::{Chunk, Partition, Repository, Topic};
 use crate::chain::is_damage;
 use crate::error::Error;
 
-/// Returns the names of the `earlier` topics that have a [newly compacted](is_newly_compacted) partition among the `later` ones.
-pub(super) async fn newly_compacted<'a>(
-    later: &[Topic],
-    earlier: &'a [Topic],
-    repository: &Repository,
-) -> Result<Vec<&'a str>, Error> {
-    let (later, mut names) = (BTreeMap::from_iter(later.iter().map(|topic| (&topic.id, topic))), Vec::new());
-    for topics @ (_, topic) in earlier.iter().filter_map(|topic| Some((*later.get(&topic.id)?, topic))) {
-        for index in 0..topic.partitions.len() {
-            if is_newly_compacted(topics, index, repository).await? {
-                names.push(topic.name.as_str());
-                break;
-            }
-        }
-    }
-    Ok(names)
+/// The chunks of one backup that the other lacks, and the offsets at which they are compared.
+struct Side<'a> {
+    topic_id: &'a str,
+    index: usize,
+    chunks: Vec<&'a Chunk>,
+    offsets: &'a Range<i64>,
 }
 
-/// Returns whether compaction may have removed records of a partition, at offsets that both topics have, although the `earlier`
-/// one was not compacted.
-pub(super) async fn is_newly_compacted(
+#[derive(Clone, Copy)]
+enum Unit {
+    Bytes,
+    Records,
+}
+
+/// Returns the offsets of `earlier` that the `later` partition has not left behind.
+pub(super) fn common_offsets(later: &Partition, earlier: &Partition) -> Range<i64> {
+    let end_offset = earlier.chunks.last().map_or(0, |last| last.end_offset.min(earlier.end_offset));
+    later.start_offset.max(earlier.start_offset)..end_offset.min(later.end_offset)
+}
+
+/// Compares one partition of a topic. A damaged chunk proves nothing, and other checks name it.
+pub(super) async fn has_fewer_records(
     (later, earlier): (&Topic, &Topic),
     index: usize,
     repository: &Repository,
 ) -> Result<bool, Error> {
-    let Some(partitions @ (kept, deleted)) = later.partitions.get(index).zip(earlier.partitions.get(index)) else {
-        return Ok(false);
-    };
-    let has_common_offsets = deleted.chunks.last().is_some_and(|last| last.end_offset > kept.start_offset);
-    Ok(has_common_offsets
-        && !earlier.is_compacted()
-        && (later.is_compacted() || has_fewer_bytes((&later.id, index as i32), partitions, repository).await?))
+    let Some((kept, old)) = later.partitions.get(index).zip(earlier.partitions.get(index)) else { return Ok(false) };
+    let offsets = &common_offsets(kept, old);
+    let [kept, old] = [(kept, old), (old, kept)].map(|(own, other)| {
+        let shared = BTreeSet::from_iter(other.chunks.iter().map(|chunk| &chunk.checksum));
+        let overlaps = |chunk: &Chunk| chunk.start_offset.max(offsets.start) < chunk.end_offset.min(offsets.end);
+        let chunks = own.chunks.iter().filter(|chunk| overlaps(chunk) && !shared.contains(&chunk.checksum)).collect();
+        Side { topic_id: &later.id, index, chunks, offsets }
+    });
+    // Compaction may compress a batch less well than its producer did.
+    for unit in [Unit::Bytes, Unit::Records] {
+        match (kept.count(unit, repository).await?, old.count(unit, repository).await?) {
+            (Some(kept), Some(old)) if kept > old => {}
+            (Some(kept), Some(old)) => return Ok(kept < old),
+            _ => break,
+        }
+    }
+    Ok(false)
 }
 
-/// Returns whether the `kept` partition is smaller at the offsets that both have.
-async fn has_fewer_bytes(
-    (topic_id, index): (&str, i32),
-    (kept, deleted): (&Partition, &Partition),
-    repository: &Repository,
-) -> Result<bool, Error> {
-    let is_within = |chunk: &&Chunk| kept.start_offset <= chunk.start_offset && chunk.end_offset <= kept.end_offset;
-    let within = Vec::from_iter(deleted.chunks.iter().filter(is_within));
-    let Some((first, last)) = within.first().zip(within.last()) else { return Ok(false) };
-    let mut kept_bytes = 0;
-    for chunk in kept.chunks.iter().filter(|it| it.end_offset > first.start_offset && it.start_offset < last.end_offset)
-    {
-        if chunk.end_offset <= last.end_offset {
-            kept_bytes += chunk.size_bytes;
-            continue;
+impl Side<'_> {
+    /// Returns `None` if a chunk is damaged. For bytes, it reads only the chunks at the ends.
+    async fn count(&self, unit: Unit, repository: &Repository) -> Result<Option<u64>, Error> {
+        let mut count = 0;
+        for chunk in &self.chunks {
+            let is_within = self.offsets.start <= chunk.start_offset && chunk.end_offset <= self.offsets.end;
+            if is_within && matches!(unit, Unit::Bytes) {
+                count += chunk.size_bytes;
+                continue;
+            }
+            let bytes = match repository.read_chunk(&chunk.key(self.topic_id, self.index as i32), chunk).await {
+                Err(error) if is_damage(&error) => return Ok(None),
+                read => read?,
+            };
+            for batch in batches(&bytes).flatten().filter(|batch| self.offsets.contains(&batch.last_offset())) {
+                count += match unit {
+                    Unit::Bytes => batch.bytes().len() as u64,
+                    Unit::Records => u64::from(batch.record_count().unsigned_abs()),
+                };
+            }
         }
-        // Later records would make up for the missing ones.
-        let bytes = match repository.read_chunk(&chunk.key(topic_id, index), chunk).await {
-            Err(error) if is_damage(&error) => return Ok(true),
-            read => read?,
-        };
-        let earlier = batches(&bytes).flatten().filter(|batch| batch.last_offset() < last.end_offset);
-        kept_bytes += earlier.map(|batch| batch.bytes().len() as u64).sum::<u64>();
+        Ok(Some(count))
     }
-    Ok(kept_bytes < within.iter().map(|chunk| chunk.size_bytes).sum())
 }

@@ -7,7 +7,6 @@ use chronik_operations::patterns::Patterns;
 use chronik_tier::backup::{Manifest, Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
 
-use super::compaction::newly_compacted;
 use crate::catalogue::hidden_topics;
 use crate::chain::is_damage;
 use crate::divergence::{Damaged, Ends, diverged, ends_of, remove_logs};
@@ -98,10 +97,6 @@ impl Series<'_> {
         // In a bucket only this comparison can find damage of unchanged size.
         let meaning = if damaged.contains(&newest) { Damaged::IsSkipped } else { Damaged::LacksRecords };
         self.spare_against((newest, &topics, meaning), &old, expired).await?;
-        let replacements = old.iter().filter_map(|(index, _)| {
-            Some((*index, *self.members.iter().find(|next| *next > index && replaces(**next))?))
-        });
-        self.spare_uncompacted(Vec::from_iter(replacements), expired).await?;
         // The newest backup proves nothing about compacted or deleted records, so the next one stays as the proof.
         for (index, mut ends) in old {
             remove_logs(&mut ends, &topics, |topic, log, end_offset| {
@@ -119,28 +114,6 @@ impl Series<'_> {
             }
         }
         Ok(last_backups)
-    }
-
-    /// Spares the last backup before the compaction of a topic began. Each pair has an old backup and the next that replaces it.
-    async fn spare_uncompacted(&self, pairs: Vec<(usize, usize)>, expired: &mut BTreeSet<usize>) -> Result<(), Error> {
-        for (index, next) in pairs {
-            if !expired.contains(&index) {
-                continue;
-            }
-            let (own, later) =
-                (self.manifest(index).await?.contents.topics, self.manifest(next).await?.contents.topics);
-            let names = newly_compacted(&later, &own, self.repository).await?;
-            if !names.is_empty() {
-                expired.remove(&index);
-                self.observer.remark(&harmless(&format!(
-                    "warning: backup {0} stays, because it is the last from before the compaction of {1}, and may have records \
-                     that the later ones lack. If that compaction is intended, run `backup delete {0}`",
-                    self.summaries[index].id,
-                    listed("topic", &names)
-                )));
-            }
-        }
-        Ok(())
     }
 
     /// Returns whether the backup `next` lacks or has replaced records of an `earlier` one with these `ends`.

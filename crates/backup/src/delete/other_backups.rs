@@ -8,7 +8,7 @@ use chronik_state::backup::uncovered;
 use chronik_tier::backup::{BackupError, Chunk, Partition, Repository, Topic};
 use chronik_units::text::{harmless, listed};
 
-use super::compaction::is_newly_compacted;
+use super::compaction::has_fewer_records;
 use super::stored_chunks::StoredChunks;
 use crate::divergence::{Damaged, diverged, ends_of};
 use crate::error::Error;
@@ -16,6 +16,7 @@ use crate::progress::Observer;
 
 /// A topic of a deleted backup, and for each partition the offsets that no kept backup is known to have.
 struct LastCopy {
+    backup_id: String,
     topic: Topic,
     offsets: Vec<Vec<Range<i64>>>,
 }
@@ -38,7 +39,7 @@ async fn compare_all(
     let (mut chunks, mut copies) = (StoredChunks::load(repository).await?, Vec::new());
     for id in deleted {
         match repository.manifest(id).await {
-            Ok(manifest) => copies.extend(manifest.contents.topics.into_iter().map(LastCopy::of)),
+            Ok(manifest) => copies.extend(manifest.contents.topics.into_iter().map(|topic| LastCopy::of(id, topic))),
             Err(error) => {
                 observer.remark(&harmless(&format!("warning: backup {id} may have records that no other has: {error}")))
             }
@@ -55,7 +56,7 @@ async fn compare_all(
         origins.extend(kept.values().filter_map(|topic| topic.origin_id.clone().filter(|origin| *origin != topic.id)));
         for copy in &mut copies {
             if let Some(kept) = kept.get(&copy.topic.id) {
-                Box::pin(copy.compare(kept, &mut chunks, repository)).await?;
+                Box::pin(copy.compare((id, kept), &mut chunks, repository)).await?;
             }
         }
         copies.retain(|copy| copy.first().is_some());
@@ -97,12 +98,16 @@ async fn topics(repository: &Repository, id: &str) -> Result<Vec<Topic>, Error> 
 }
 
 impl LastCopy {
-    fn of(topic: Topic) -> LastCopy {
+    fn of(backup_id: &str, topic: Topic) -> LastCopy {
         let with_records = |Partition { start_offset, end_offset, chunks }: &Partition| {
             let (first, last) = chunks.first().zip(chunks.last())?;
             Some(first.start_offset.max(*start_offset)..last.end_offset.min(*end_offset)).filter(|it| !it.is_empty())
         };
-        LastCopy { offsets: topic.partitions.iter().map(|it| Vec::from_iter(with_records(it))).collect(), topic }
+        LastCopy {
+            backup_id: backup_id.to_owned(),
+            offsets: topic.partitions.iter().map(|it| Vec::from_iter(with_records(it))).collect(),
+            topic,
+        }
     }
 
     fn first(&self) -> Option<(usize, &Range<i64>)> {
@@ -112,7 +117,7 @@ impl LastCopy {
     /// Takes out the offsets of the `kept` topic, unless it is damaged there or has another history, as from an older disk.
     async fn compare(
         &mut self,
-        kept: &Topic,
+        (kept_id, kept): (&str, &Topic),
         chunks: &mut StoredChunks<'_>,
         repository: &Repository,
     ) -> Result<(), Error> {
@@ -130,7 +135,9 @@ impl LastCopy {
             if rest == *offsets || !chunks.is_whole_by(&kept.id, (index, partition), replaces).await? {
                 continue;
             }
-            if !is_newly_compacted((kept, &self.topic), index as usize, repository).await? {
+            // A topic that was compacted before is meant to lose records, and an earlier backup has more of them.
+            let may_lack_records = *kept_id > *self.backup_id && !self.topic.is_compacted();
+            if !may_lack_records || !has_fewer_records((kept, &self.topic), index as usize, repository).await? {
                 rests.push((index as usize, rest));
             }
         }

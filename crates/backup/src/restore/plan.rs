@@ -244,6 +244,7 @@ async fn reduce(
     }
     crate::configs::inherit_retention(&mut contents.topics, &contents.settings);
     retention::warn_of_compaction(options, &contents.topics, observer);
+    warnings::of_compacted_values(options, &summary, &contents.topics, observer);
     retired::adapt_topics(&mut contents.topics, observer);
     let until = options.until_ms.map(|time_ms| format!(" --until {}", rfc3339(time_ms))).unwrap_or_default();
     for topic in &mut contents.topics {

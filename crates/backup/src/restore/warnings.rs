@@ -112,9 +112,20 @@ pub(super) fn of_topics(
         options.replication_factor.is_none() && topic.replication_factor > nodes
     });
     warn("the backup is older than --until", &|_| options.until_ms.is_some_and(|time_ms| time_ms > summary.point_ms));
-    warn("compaction may have removed values that were current at --until", &|topic| {
-        topic.is_compacted() && options.until_ms.is_some_and(|time_ms| time_ms < summary.point_ms)
-    });
+}
+
+/// Takes the topics as they were saved, before `--set`.
+pub(super) fn of_compacted_values(
+    options: &RestoreOptions,
+    summary: &Summary,
+    topics: &[Topic],
+    observer: &dyn Observer,
+) {
+    let names = Vec::from_iter(topics.iter().filter(|topic| topic.is_compacted()).map(|topic| topic.name.as_str()));
+    if !names.is_empty() && options.until_ms.is_some_and(|time_ms| time_ms < summary.point_ms) {
+        let names = listed("topic", &names);
+        observer.remark(&format!("warning: {names}: compaction may have removed values that were current at --until"));
+    }
 }
 
 /// A restored share group has only its start offsets.
