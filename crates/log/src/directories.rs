@@ -52,6 +52,12 @@ pub enum DirectoryError {
     )]
     NoDataDir { path: PathBuf, store: PathBuf },
     #[error(
+        "the data_dir {path} has no node, but {listed} in data_dirs is the data_dir of one\n\n\
+         A new node would begin without those data. Nothing was changed.\n\n\
+         Fix: set data_dir to {listed}. Without that key, the first of data_dirs counts (docs/operate/disks.md)"
+    )]
+    OtherDataDir { path: PathBuf, listed: PathBuf },
+    #[error(
         "{path} is a copy of {original}, which uses the directory {store}\n\n\
          The command would change the replicas of the original. It has left them alone.\n\n\
          Fix: copy all directories of the node, and list the copies in data_dirs (docs/operate/disks.md)"

@@ -234,7 +234,7 @@ fn add_directories(examination: &mut Examination, reporter: &ClusterReporter, im
                     examination.replica_lacks_space(&topic.name, log.partition, reporter.config.node_id, shortage);
                 }
             }
-            Some(DirectoryFault::full(state.name, shortage, leaders, store.index == reporter.stores.first().index))
+            Some(DirectoryFault::full(state.name, shortage, (store.storage.log_ids().len(), leaders), store.index == reporter.stores.first().index))
         }
         Ok(store) => reporter.stores.old_copies(store).map(|(count, example)| (state.name, DirectoryFault::OldCopies { count, example })),
     });

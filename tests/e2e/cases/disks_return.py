@@ -409,9 +409,22 @@ def a_file_that_leaves_its_data_dir_behind_gets_a_warning(cx):
         check = ["config", "check", "--config", node.directory / "chronik.toml", "--data-dir", data_dir]
         return commands.run(cx, *check, bootstrap=False).error
 
-    assert f"its data lie in {node.data_dir}" in warning(node.directory / "new")
-    assert "begins anew" not in warning(node.data_dir)
+    for wrong in node.directory / "new", node.directory:
+        assert f"have left their data in {node.data_dir}" in warning(wrong)
     copy = shutil.copytree(node.data_dir, node.directory / "copy")
-    assert "begins anew" not in warning(copy)
+    equal([path for path in (node.data_dir, copy) if "CHK04" in warning(path)], [])
+    for file in copy.iterdir():
+        os.utime(file, (1, 1))
+    assert f"is an older copy of {node.data_dir}" in warning(copy)
     node.data_dir.rename(node.directory / "moved")
-    assert "begins anew" not in warning(node.directory / "new")
+    assert "CHK04" not in warning(node.directory / "new")
+
+
+@case(**OWN)
+def no_node_is_founded_beside_a_listed_data_dir(cx):
+    node = cx.new_broker("node")
+    node.start().stop()
+    node.data_dir.rename(node.directory / "old")
+    give(node, "data", "old")
+    assert_refused(node, f"{node.directory / 'old'} in data_dirs is the data_dir of one")
+    assert not (node.data_dir / "node.properties").exists()

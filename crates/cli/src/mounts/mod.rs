@@ -81,12 +81,14 @@ impl Mounts {
             look_until(deadline, move || Examined::of(path, outer, is_further_store, &notes, &listed, &data_dir))
         };
         let running = Vec::from_iter(paths.iter().cloned().enumerate().map(begin));
-        let setup =
-            file.map(|file| Setup { file: absolute(file), data_dir: absolute(&data_dir), node_id: config.node_id });
-        let comparison = setup.clone().map(|setup| {
-            let notes = notes.clone();
-            look_until(deadline, move || setup.examine(&notes))
+        let chosen_id = config.node_id_is_chosen.then_some(config.node_id);
+        let setup = file.map(|file| Setup {
+            file: absolute(file),
+            data_dir: absolute(&data_dir),
+            chosen_id,
+            notes: notes.clone(),
         });
+        let comparison = setup.clone().map(|setup| look_until(deadline, move || setup.examine()));
         Mounts {
             directories: running.into_iter().filter_map(|end| end()).collect(),
             setup,
@@ -152,8 +154,8 @@ impl Mounts {
 
     /// Notes that `data_dir` belongs to a cluster, with its disk if it was empty at the start.
     pub(crate) fn on_ready(&self) {
-        if let Some(Setup { file, data_dir, .. }) = &self.setup {
-            self.notes.set_data_dir_of(file, data_dir);
+        if let Some(setup) = self.setup.clone() {
+            look_until(Instant::now() + EXAMINED_WITHIN, move || setup.note())();
         }
         for Examined { path, data_disk, .. } in &self.directories {
             if let Some((mount_point, _)) = data_disk.as_ref().filter(|(_, disk)| disk.is_empty) {

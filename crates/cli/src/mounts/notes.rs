@@ -1,4 +1,5 @@
 //! The mount points at which earlier starts have found a disk: one small file for each, outside of the node's disks.
+//! Further files have the disk of `data_dir`, and the `data_dir` of each configuration file.
 
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
@@ -17,7 +18,7 @@ const CREATED: &str = ".created";
 const CHANGED: &str = ".changed";
 const REPLACED: &str = ".replaced";
 /// Follows the path of a configuration file.
-const DATA_DIR: &str = ".data-dir";
+const DATA_DIRS: &str = ".data-dirs";
 
 /// See the module.
 #[derive(Clone)]
@@ -80,20 +81,21 @@ impl Notes {
         self.note(&data_dir.join(REPLACED), mount_point, &format!("{}\n", data_dir.display()));
     }
 
-    /// Returns the `data_dir` in which the last node with this configuration `file` has belonged to a cluster.
-    pub(super) fn data_dir_of(&self, file: &Path) -> Option<PathBuf> {
-        let name = self.file_name(&file.join(DATA_DIR));
-        let text = self.places.iter().find_map(|place| fs::read_to_string(place.join(&name)).ok())?;
-        text.strip_suffix('\n').map(PathBuf::from)
+    /// Returns the `data_dir` of the last starts with this configuration `file`, the last first.
+    pub(super) fn data_dirs_of(&self, file: &Path) -> Vec<PathBuf> {
+        let name = self.file_name(&file.join(DATA_DIRS));
+        let text = self.places.iter().find_map(|place| fs::read_to_string(place.join(&name)).ok());
+        text.unwrap_or_default().lines().map(PathBuf::from).collect()
     }
 
-    /// A failure costs only a warning of a later start, and so is not logged.
-    pub(super) fn set_data_dir_of(&self, file: &Path, data_dir: &Path) {
-        if self.data_dir_of(file).as_deref() != Some(data_dir) {
-            let (subject, text) = (file.join(DATA_DIR), format!("{}\n", data_dir.display()));
-            self.remove(&subject);
-            _ = self.places.iter().find(|place| write(place, &self.file_name(&subject), &text).is_ok());
-        }
+    /// Its loss costs only a warning of a later start, so it is not synced, and a failure is not logged.
+    pub(super) fn set_data_dirs_of(&self, file: &Path, data_dirs: &[PathBuf]) {
+        let name = self.file_name(&file.join(DATA_DIRS));
+        let text = Vec::from_iter(data_dirs.iter().map(|path| path.display().to_string())).join("\n");
+        _ = self
+            .places
+            .iter()
+            .find(|place| fs::create_dir_all(place).and_then(|()| fs::write(place.join(&name), &text)).is_ok());
     }
 
     fn number(&self, subject: &Path) -> Option<u64> {

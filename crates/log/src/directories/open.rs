@@ -61,7 +61,11 @@ pub fn check_data_dir(disk: &dyn Disk, path: &Path) -> Result<(), DirectoryError
 }
 
 /// Fails if one of `paths` is a further store although `data_dir` has no node, as when its disk is not mounted.
+/// The same holds if one is the `data_dir` of a node.
 pub fn check_new_node(disk: &dyn Disk, data_dir: &Path, paths: &[PathBuf]) -> Result<(), DirectoryError> {
+    if let Some(listed) = paths.iter().find(|path| matches!(Identity::read_any(disk, path), Ok(Some(_)))) {
+        return Err(DirectoryError::OtherDataDir { path: data_dir.to_owned(), listed: listed.clone() });
+    }
     match paths.iter().find(|path| matches!(read_label(disk, path), Ok(Some(_)))) {
         Some(store) => Err(DirectoryError::NoDataDir { path: data_dir.to_owned(), store: store.clone() }),
         None => Ok(()),

@@ -47,8 +47,8 @@ pub(super) fn add_faults(own: &mut Own, response: &DescribeLogDirsResponse, led:
                 own.replicas_without_space
                     .extend(replicas(topic).map(|index| (topic.name.to_string(), index, shortage)));
             }
-            let leaders = result.topics.iter().map(leaders).sum();
-            own.directory_faults.push(DirectoryFault::full(path, shortage, leaders, is_data_dir));
+            let counts = (result.topics.iter().flat_map(replicas).count(), result.topics.iter().map(leaders).sum());
+            own.directory_faults.push(DirectoryFault::full(path, shortage, counts, is_data_dir));
         } else if let Some((count, example)) = paused_replicas(fields).filter(|_| !is_full) {
             own.directory_faults.push((path, DirectoryFault::PausedReplicas { count, example }));
         } else if let Some((count, example)) = old_copies(fields) {
@@ -62,11 +62,12 @@ pub(super) fn add_faults(own: &mut Own, response: &DescribeLogDirsResponse, led:
     }));
 }
 
-/// Returns the fullest disk with replicas or for new ones, unless it is as full as the `sums` of total and free bytes. These leave
+/// Returns the fullest disk with the metadata, with replicas or for new ones, unless it is as full as the `sums` of total and free bytes. These leave
 /// out a `data_dir` that takes no new replicas.
 pub(super) fn fullest_disk(response: &DescribeLogDirsResponse, sums: Option<(u64, u64)>) -> Option<DiskUse> {
-    let disks = response.results.iter().filter_map(|result| {
-        let is_used = !repeats_space(&result.unknown_tagged_fields)
+    let disks = response.results.iter().enumerate().filter_map(|(index, result)| {
+        let is_used = index == 0
+            || !repeats_space(&result.unknown_tagged_fields)
             || result.topics.iter().any(|topic| !topic.partitions.is_empty());
         let (total_bytes, free_bytes) =
             (u64::try_from(result.total_bytes).ok()?, u64::try_from(result.usable_bytes).ok()?);

@@ -26,6 +26,8 @@ pub enum DirectoryFault {
         leaders: usize,
         /// It has the metadata of the node, and its space [is scarce](Shortage::is_scarce).
         stops_metadata: bool,
+        /// The deletion of records would free space there.
+        has_replicas: bool,
     },
     /// So many replicas do not catch up, because it is nearly full. `example` names one.
     PausedReplicas {
@@ -43,10 +45,20 @@ pub enum DirectoryFault {
 
 impl DirectoryFault {
     /// Returns the fault of the full directory at `path`, after the name of the directory that needs space.
-    pub fn full(path: String, shortage: Shortage, leaders: usize, is_data_dir: bool) -> (String, Self) {
+    /// The node has so many `replicas` there, and leads so many.
+    pub fn full(
+        path: String,
+        shortage: Shortage,
+        (replicas, leaders): (usize, usize),
+        is_data_dir: bool,
+    ) -> (String, Self) {
         let Shortage { free_bytes, reserve_bytes, is_wal_disk } = shortage;
-        let name = if is_wal_disk && free_bytes < reserve_bytes.max(1) { "`wal_dir`".into() } else { path };
-        (name, DirectoryFault::Full { free_bytes, leaders, stops_metadata: is_data_dir && shortage.is_scarce() })
+        let is_wal_dir = is_wal_disk && free_bytes < reserve_bytes.max(1);
+        let (stops_metadata, has_replicas) = (is_data_dir && shortage.is_scarce(), replicas > 0 && !is_wal_dir);
+        (
+            if is_wal_dir { "`wal_dir`".into() } else { path },
+            DirectoryFault::Full { free_bytes, leaders, stops_metadata, has_replicas },
+        )
     }
 }
 
@@ -73,7 +85,8 @@ impl Examination {
                     "the system's log (dmesg) says what the device waits for. The directory goes offline after `disk_timeout`".into(),
                 )
             }
-            DirectoryFault::Full { free_bytes, leaders, stops_metadata } => {
+            DirectoryFault::Full { free_bytes, leaders, stops_metadata, has_replicas } => {
+                let shrink = if *has_replicas { ", delete topics or shorten their retention" } else { " or enlarge it" };
                 let refuses_topics = *stops_metadata && self.metadata_leader == Some(node);
                 let topics = if refuses_topics { "; no topic can be created" } else { "" };
                 let records = match some_partitions(*leaders) {
@@ -84,9 +97,10 @@ impl Examination {
                     if *leaders > 0 || refuses_topics { Severity::Unavailable } else { Severity::Degraded },
                     "DISK_FULL",
                     format!("has only {} free, or too few inodes{records}{topics}", bytes_text(*free_bytes)),
-                    "free space or inodes on that disk, delete topics or shorten their retention; it recovers by itself. The node's \
-                     log says if the disk of `wal_dir` is the full one"
-                        .into(),
+                    format!(
+                        "free space or inodes on that disk{shrink}; it recovers by itself. The node's log says if the disk of \
+                         `wal_dir` is the full one"
+                    ),
                 )
             }
             DirectoryFault::PausedReplicas { count, example } => (

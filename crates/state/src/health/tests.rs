@@ -289,11 +289,24 @@ fn writes_do_not_continue_on_the_full_directory_of_a_leader() {
 fn a_move_to_a_node_with_a_full_directory_names_it() {
     let mut examination = Examination::new(Some(1), nodes(&[Up, Up, Up]));
     examination.partition(&PartitionFacts { adding: &[3], ..partition(0, Some(1), &[1, 2]) });
-    examination.directory(3, "/b", &DirectoryFault::Full { free_bytes: 0, leaders: 0, stops_metadata: true });
+    examination.directory(3, "/b", &DirectoryFault::Full { free_bytes: 0, leaders: 0, stops_metadata: true, has_replicas: true });
     let health = examination.finish();
     assert_eq!(health.verdict, Verdict::Degraded);
     let moving = health.problems.iter().find(|problem| problem.code == "MOVING_PARTITIONS").unwrap();
     assert!(moving.fix.starts_with("free space on the full disk of node 3"), "{moving:?}");
+}
+
+#[test]
+fn only_a_full_disk_with_replicas_gains_by_a_deletion_of_topics() {
+    for (replicas, is_wal_disk, advises_deletion) in [(1, false, true), (0, false, false), (1, true, false)] {
+        let shortage = Shortage { free_bytes: 0, reserve_bytes: 100, is_wal_disk };
+        let (name, fault) = DirectoryFault::full("/b".into(), shortage, (replicas, 0), true);
+        let mut examination = Examination::new(Some(1), nodes(&[Up]));
+        examination.directory(1, &name, &fault);
+        let health = examination.finish();
+        let full = health.problems.iter().find(|problem| problem.code == "DISK_FULL").unwrap();
+        assert_eq!(full.fix.contains("delete topics"), advises_deletion, "{full:?}");
+    }
 }
 
 #[test]
