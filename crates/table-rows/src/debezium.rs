@@ -9,6 +9,8 @@ use crate::record::Record;
 pub(crate) const ADDED_OPERATION: &str = "__op";
 /// Debezium 3 gives each record headers with this prefix, whichever converter writes it.
 const HEADER_PREFIX: &[u8] = b"__debezium.context.";
+/// The record that creates a row under its changed primary key has this header.
+const OLD_KEY_HEADER: &[u8] = b"__debezium.oldkey";
 /// Debezium names the schema of a row `PREFIX.SCHEMA.TABLE.Value`.
 const ROW_SUFFIX: &str = ".Value";
 const EVENT_FIELDS: [&str; 4] = ["before", "after", "op", "source"];
@@ -35,9 +37,16 @@ pub(crate) fn has_header(record: &Record<'_>) -> bool {
     record.headers.iter().any(|(key, _)| key.starts_with(HEADER_PREFIX))
 }
 
-/// Returns the letter of the operation in the JSON of a row or of a change event.
+pub(crate) fn has_old_key(record: &Record<'_>) -> bool {
+    record.headers.iter().any(|(key, _)| *key == OLD_KEY_HEADER)
+}
+
+/// Returns the letter of the operation in the JSON of a row or of a change event, also within Connect's envelope.
 pub(crate) fn operation(json: &str) -> Option<u8> {
-    let found = properties(json);
+    let mut found = properties(json);
+    if let Some(payload) = found.get("payload").filter(|_| found.contains_key("schema")) {
+        found = properties(payload.get());
+    }
     let is_event = || EVENT_FIELDS.iter().all(|name| found.contains_key(*name));
     let text = found.get(ADDED_OPERATION).or_else(|| found.get("op").filter(|_| is_event()))?;
     if let [b'"', letter, b'"'] = text.get().as_bytes() { Some(*letter) } else { None }

@@ -191,6 +191,7 @@ impl RowWriter {
         self.is_creation = shredder.is_creation();
         self.marks_deletion = shredder.marks_deletion();
         self.unchanged = shredder.into_unchanged()?;
+        self.is_creation |= !self.unchanged.is_empty() && debezium::has_old_key(record);
         let may_be_undeclared = plan.is_text() || keeps_raw;
         if !self.unchanged.is_empty()
             && may_be_undeclared

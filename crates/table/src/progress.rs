@@ -376,7 +376,7 @@ mod tests {
         assert!(parse(&newer).unwrap().lacks_recent_times);
         let newest = newer.replace(
             '}',
-            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"reached_key_schemas":[[[1,2],31]],"growth":[1,32],"origins":[["AgICAgICAgICAgICAgICAg","AwMDAwMDAwMDAwMDAwMDAw",[33],[34,35],[4],true]],"lacked_offsets":36,"passed_ends":[0,37],"last_records":[[1,38,39,40]],"superseded_records":41,"deletions":[[1,42,43,44]],"older_deletions":[[0,0,45,null]],"awaited_offsets":[46,47]}"#,
+            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"key_names":[48],"debezium":true,"guessed_sequence":49,"reached_key_schemas":[[[1,2],31]],"growth":[1,32],"origins":[["AgICAgICAgICAgICAgICAg","AwMDAwMDAwMDAwMDAwMDAw",[33],[34,35],[4],true]],"lacked_offsets":36,"passed_ends":[0,37],"last_records":[[1,38,39,40]],"superseded_records":41,"deletions":[[1,42,43,44]],"older_deletions":[[0,0,45,null]],"awaited_offsets":[46,47]}"#,
         );
         assert_eq!(properties(&parse(&newest).unwrap())[PROPERTY], newest);
         assert_eq!(parse(&STORED.replace("\"version\":1", "\"version\":2")), None);

@@ -79,9 +79,11 @@ def a_further_column_in_the_text_of_a_struct_stops_the_table(cx):
     assert "other columns" in until(cx.broker, topic, state="stopped")["reason"]
     resume(cx.broker, topic)
     until(cx.broker, topic, state="running", rows=4)
-    # The further column may be one that takes nulls.
-    send(cx, topic, [("Struct{id=b}", event(id="b")), ("Struct{id=c,shop=7}", event(id="c", shop=7))])
-    until(cx.broker, topic, state="running", rows=6)
+    # The migration was rolled back, or the further column takes nulls.
+    send(cx, topic, [("Struct{id=b}", event(id="b"))])
+    until(cx.broker, topic, state="stopped")
+    resume(cx.broker, topic)
+    until(cx.broker, topic, state="running", rows=5)
 
 
 def json_schema(column, **more):
@@ -119,6 +121,7 @@ def only_an_update_takes_the_value_of_an_earlier_row(cx):
     for write, read in [
         (lambda op, body: flat("Order", body=body, __op=op), lambda row: row["body"]),
         (lambda op, body: json.dumps({"body": body, "__op": op}), lambda row: json.loads(row["_text"])["body"]),
+        (lambda op, body: json.dumps({"schema": None, "payload": {"body": body, "__op": op}}), lambda row: json.loads(row["_text"])["payload"]["body"]),
         (lambda op, body: json.dumps({"schema": schema, "payload": envelope(op, body)}), lambda row: row["after"]["body"]),
         (lambda op, body: json.dumps(envelope(op, body)), lambda row: json.loads(row["_text"])["after"]["body"]),
     ]:
@@ -126,3 +129,11 @@ def only_an_update_takes_the_value_of_an_earlier_row(cx):
         send(cx, topic, [(op, write("c", "old")) for op in "ucr"] + [(op, write(op, PLACEHOLDER)) for op in "ucr"])
         until(cx.broker, topic, rows=3, behind_offsets=0, bad_rows=1)
         equal({row["_key"]: read(row) for row in Readers.of(cx.broker).pyiceberg(topic)}, {b"u": "old", b"c": None, b"r": PLACEHOLDER})
+
+
+@case(**OWN)
+def a_row_that_has_changed_its_key_takes_no_value_of_the_new_key(cx):
+    topic = cx.topic(1, UPSERT)
+    send(cx, topic, [("1", flat(ROW, body="of a removed row"))])
+    send(cx, topic, [("1", flat(ROW, body=PLACEHOLDER))], headers={"__debezium.oldkey": "2"})
+    until(cx.broker, topic, rows=1, bad_rows=1)

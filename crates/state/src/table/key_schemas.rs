@@ -63,8 +63,6 @@ impl Progress {
         let known = self.known_key_schemas(key);
         let is_expected = match known.iter().filter(|known| **known == key.fingerprint).count() {
             0 => false,
-            // Connect leaves out the name of a null.
-            1 if key.list == KeyList::Names => true,
             1 if self.has_primary_keys() && upheld(Rule::ReturningKeySchemasStopTables) => {
                 self.next_key_schema(key).is_some()
             }
