@@ -90,6 +90,22 @@ def the_backup_before_the_retention_of_a_compacted_topic_stays(cx):
 
 
 @case(**OWN)
+def each_change_counts_whatever_has_come_before(cx):
+    job = Rotation(cx, {})
+    empty = job.create()
+    job.set_policy("compact")
+    job.write(range(10))
+    first_after, whole = job.create(), job.create()
+    job.set_policy("delete")
+    delete_before(cx, job.topic, 5)
+    job.create()
+    equal([job.rotate(), job.rotate()], [[first_after], []])
+    assert f"backup {whole} stays, because" in job.backups.run("delete", "--keep", 1, "--dry-run").error
+    job.backups("delete", empty, "--yes")
+    equal(job.rotate(), [])
+
+
+@case(**OWN)
 def neither_a_damaged_chunk_nor_an_earlier_policy_is_taken_for_a_compaction(cx):
     job = Rotation(cx, {"cleanup.policy": "compact,delete"})
     job.write(range(10))

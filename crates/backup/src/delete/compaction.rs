@@ -26,18 +26,20 @@ enum Unit {
 }
 
 /// Returns the offsets of `earlier` that the `later` partition has not left behind.
-pub(super) fn common_offsets(later: &Partition, earlier: &Partition) -> Range<i64> {
+fn common_offsets(later: &Partition, earlier: &Partition) -> Range<i64> {
     let end_offset = earlier.chunks.last().map_or(0, |last| last.end_offset.min(earlier.end_offset));
     later.start_offset.max(earlier.start_offset)..end_offset.min(later.end_offset)
 }
 
-/// Compares one partition of a topic. A damaged chunk proves nothing, and other checks name it.
+/// Compares one partition of a topic. Returns `None` if a chunk is damaged.
 pub(super) async fn has_fewer_records(
     (later, earlier): (&Topic, &Topic),
     index: usize,
     repository: &Repository,
-) -> Result<bool, Error> {
-    let Some((kept, old)) = later.partitions.get(index).zip(earlier.partitions.get(index)) else { return Ok(false) };
+) -> Result<Option<bool>, Error> {
+    let Some((kept, old)) = later.partitions.get(index).zip(earlier.partitions.get(index)) else {
+        return Ok(Some(false));
+    };
     let offsets = &common_offsets(kept, old);
     let [kept, old] = [(kept, old), (old, kept)].map(|(own, other)| {
         let shared = BTreeSet::from_iter(other.chunks.iter().map(|chunk| &chunk.checksum));
@@ -49,11 +51,11 @@ pub(super) async fn has_fewer_records(
     for unit in [Unit::Bytes, Unit::Records] {
         match (kept.count(unit, repository).await?, old.count(unit, repository).await?) {
             (Some(kept), Some(old)) if kept > old => {}
-            (Some(kept), Some(old)) => return Ok(kept < old),
-            _ => break,
+            (Some(kept), Some(old)) => return Ok(Some(kept < old)),
+            _ => return Ok(None),
         }
     }
-    Ok(false)
+    Ok(Some(false))
 }
 
 impl Side<'_> {

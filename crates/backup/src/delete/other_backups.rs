@@ -137,7 +137,9 @@ impl LastCopy {
             }
             // A topic that was compacted before is meant to lose records, and an earlier backup has more of them.
             let may_lack_records = *kept_id > *self.backup_id && !self.topic.is_compacted();
-            if !may_lack_records || !has_fewer_records((kept, &self.topic), index as usize, repository).await? {
+            if !may_lack_records
+                || has_fewer_records((kept, &self.topic), index as usize, repository).await? == Some(false)
+            {
                 rests.push((index as usize, rest));
             }
         }

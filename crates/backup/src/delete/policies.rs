@@ -3,6 +3,7 @@
 //! The last backup under the old policy stays. The cleanup may begin only later, so the last one that has all records of its successor
 //! stays too. That one also proves the change, once the topic is deleted.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
 
@@ -10,7 +11,7 @@ use chronik_tier::backup::{Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use super::compaction::{common_offsets, has_fewer_records};
+use super::compaction::has_fewer_records;
 use crate::chain::is_damage;
 use crate::divergence::{Damaged, PARALLEL_CHUNKS, diverged, ends_of};
 use crate::error::Error;
@@ -33,8 +34,18 @@ struct Change {
 struct Seen {
     index: usize,
     topic: Topic,
-    /// No cleanup has shown since the first backup after that change.
-    change: Option<Change>,
+    /// The changes whose cleanup has not shown since the first backup after them.
+    changes: Vec<Change>,
+}
+
+/// Two states of a topic, between which a cleanup may have removed records.
+#[derive(Clone, Copy)]
+struct Doubt<'a> {
+    cleanup: Cleanup,
+    later: &'a Topic,
+    earlier: &'a Topic,
+    /// The cleanup is switched on, so a damaged chunk may hide its work.
+    is_expected: bool,
 }
 
 /// The names of the topics for which a backup stays, by its index and the change.
@@ -52,7 +63,9 @@ pub(super) async fn spare_changed(
         let members = Vec::from_iter((0..summaries.len()).filter(|index| summaries[*index].series().job == job));
         reasons.append(&mut Box::pin(find_changes(repository, summaries, &members, expired)).await?);
     }
-    for ((index, change), names) in reasons.into_iter().filter(|((index, _), _)| expired.remove(index)) {
+    reasons.retain(|(index, _), _| expired.contains(index));
+    for ((index, change), names) in reasons {
+        expired.remove(&index);
         let (id, first) = (&summaries[index].id, &summaries[change.index].id);
         let topics = listed("topic", &Vec::from_iter(names.iter().map(String::as_str)));
         let cleanup = match change.cleanup {
@@ -90,83 +103,95 @@ async fn find_changes(
             Err(error) if is_damage(&error) => continue,
             read => read?.contents.topics,
         };
-        let doubts = topics.iter().filter_map(|topic| {
-            let before = seen.get(&topic.id)?;
-            let unseen = || lacked_cleanup(&before.topic).filter(|_| expired.contains(&before.index));
-            Some((before.change.map(|change| change.cleanup).or_else(unseen)?, topic, &before.topic))
-        });
-        let cleaned = cleaned_topics(Vec::from_iter(doubts), repository).await?;
+        let mut doubts = Vec::new();
+        for (later, before) in topics.iter().filter_map(|topic| Some((topic, seen.get(&topic.id)?))) {
+            for cleanup in Cleanup::ALL {
+                let is_expected = before.change_of(cleanup).is_some();
+                if is_expected || (cleanup.applies_to(&before.topic) == Some(false) && expired.contains(&before.index))
+                {
+                    doubts.push(Doubt { cleanup, later, earlier: &before.topic, is_expected });
+                }
+            }
+        }
+        let cleaned = find_cleanups(&doubts, repository).await?;
         for topic in topics {
-            let is_cleaned = cleaned.contains(&topic.id);
-            let change = seen.remove(&topic.id).and_then(|before| match before.change {
-                Some(change) if is_cleaned => {
-                    note(before.index, change, &topic);
-                    None
+            let mut changes = Vec::new();
+            for (before, cleanup) in
+                seen.get(&topic.id).into_iter().flat_map(|before| Cleanup::ALL.map(|it| (before, it)))
+            {
+                let is_cleaned = cleaned.contains(&(topic.id.clone(), cleanup));
+                let may_begin = is_cleaned || cleanup.applies_to(&topic) == Some(true);
+                match before.change_of(cleanup) {
+                    Some(change) if is_cleaned => note(before.index, change, &topic),
+                    Some(change) => changes.push(change),
+                    None if may_begin && cleanup.applies_to(&before.topic) == Some(false) => {
+                        let change = Change { index: before.index, cleanup };
+                        note(before.index, change, &topic);
+                        changes.push(change);
+                    }
+                    None => {}
                 }
-                Some(change) => Some(change),
-                None => {
-                    let cleanup =
-                        lacked_cleanup(&before.topic).filter(|it| is_cleaned || it.begins(&topic, &before.topic))?;
-                    note(before.index, Change { index: before.index, cleanup }, &topic);
-                    Some(Change { index: before.index, cleanup })
-                }
-            });
-            seen.insert(topic.id.clone(), Seen { index, topic, change });
+            }
+            seen.insert(topic.id.clone(), Seen { index, topic, changes });
         }
     }
-    seen.values().for_each(|last| last.change.into_iter().for_each(|change| note(last.index, change, &last.topic)));
+    seen.values().for_each(|last| last.changes.iter().for_each(|change| note(last.index, *change, &last.topic)));
     Ok(reasons)
 }
 
-/// Returns the IDs of the topics from which a cleanup has removed records. Each comes with its later and its earlier state.
-async fn cleaned_topics(
-    doubts: Vec<(Cleanup, &Topic, &Topic)>,
-    repository: &Repository,
-) -> Result<BTreeSet<String>, Error> {
-    let logs = doubts.iter().flat_map(|doubt| (0..doubt.2.partitions.len()).map(move |index| (*doubt, index)));
-    let compared = stream::iter(logs).map(|((cleanup, later, earlier), index)| {
-        Box::pin(async move {
-            Ok::<_, Error>(cleanup.has_removed((later, earlier), index, repository).await?.then_some(&later.id))
-        })
-    });
-    let found: Vec<_> = compared.buffer_unordered(PARALLEL_CHUNKS).try_collect().await?;
-    let (found, mut cleaned) = (BTreeSet::from_iter(found.into_iter().flatten()), BTreeSet::new());
-    for (_, later, earlier) in doubts.iter().filter(|(_, later, _)| found.contains(&later.id)) {
+/// Returns the cleanups that have removed records, each with the ID of its topic.
+async fn find_cleanups(doubts: &[Doubt<'_>], repository: &Repository) -> Result<BTreeSet<(String, Cleanup)>, Error> {
+    let found = RefCell::new(BTreeSet::new());
+    let logs = doubts.iter().flat_map(|doubt| (0..doubt.earlier.partitions.len()).map(move |index| (doubt, index)));
+    let compare = async |(doubt, index): (&Doubt<'_>, usize)| {
+        let key = (doubt.later.id.clone(), doubt.cleanup);
+        let is_known = found.borrow().contains(&key);
+        if !is_known && doubt.holds_for(index, repository).await? {
+            found.borrow_mut().insert(key);
+        }
+        Ok::<_, Error>(())
+    };
+    stream::iter(logs).map(|log| Box::pin(compare(log))).buffer_unordered(PARALLEL_CHUNKS).try_collect::<()>().await?;
+    let mut found = found.take();
+    for Doubt { cleanup, later, earlier, .. } in doubts {
         // Another history has other records, and its own rule.
-        let ends = ends_of(slice::from_ref(earlier));
-        if diverged(slice::from_ref(later), &[&ends], Damaged::IsSkipped, repository).await?.is_empty() {
-            cleaned.insert(later.id.clone());
+        let key = (later.id.clone(), *cleanup);
+        if found.contains(&key) {
+            let ends = ends_of(slice::from_ref(earlier));
+            if !diverged(slice::from_ref(later), &[&ends], Damaged::IsSkipped, repository).await?.is_empty() {
+                found.remove(&key);
+            }
         }
     }
-    Ok(cleaned)
+    Ok(found)
 }
 
-/// Returns the cleanup that a topic with records does not have. Backups of early versions have no policy.
-fn lacked_cleanup(topic: &Topic) -> Option<Cleanup> {
-    topic.chunks().next()?;
-    [Cleanup::Compaction, Cleanup::Retention].into_iter().find(|cleanup| cleanup.applies_to(topic) == Some(false))
+impl Seen {
+    fn change_of(&self, cleanup: Cleanup) -> Option<Change> {
+        self.changes.iter().copied().find(|change| change.cleanup == cleanup)
+    }
+}
+
+impl Doubt<'_> {
+    async fn holds_for(&self, index: usize, repository: &Repository) -> Result<bool, Error> {
+        let (later, earlier) = (self.later.partitions.get(index), &self.earlier.partitions[index]);
+        Ok(match self.cleanup {
+            Cleanup::Compaction => {
+                has_fewer_records((self.later, self.earlier), index, repository).await?.unwrap_or(self.is_expected)
+            }
+            Cleanup::Retention => {
+                !earlier.chunks.is_empty() && later.is_some_and(|later| later.start_offset > earlier.start_offset)
+            }
+        })
+    }
 }
 
 impl Cleanup {
+    const ALL: [Cleanup; 2] = [Cleanup::Compaction, Cleanup::Retention];
+
+    /// Returns `None` for the backup of an early version, which has no policy.
     fn applies_to(self, topic: &Topic) -> Option<bool> {
         let word = if self == Cleanup::Compaction { "compact" } else { "delete" };
         Some(topic.retention.get("cleanup.policy")?.contains(word))
-    }
-
-    /// Returns whether the `later` policy has this cleanup. Compaction needs offsets of the `earlier` backup that retention has left.
-    fn begins(self, later: &Topic, earlier: &Topic) -> bool {
-        let mut logs = later.partitions.iter().zip(&earlier.partitions);
-        self.applies_to(later) == Some(true)
-            && (self == Cleanup::Retention || logs.any(|(later, earlier)| !common_offsets(later, earlier).is_empty()))
-    }
-
-    async fn has_removed(self, topics: (&Topic, &Topic), index: usize, repository: &Repository) -> Result<bool, Error> {
-        let (later, earlier) = (topics.0.partitions.get(index), &topics.1.partitions[index]);
-        match self {
-            Cleanup::Compaction => has_fewer_records(topics, index, repository).await,
-            Cleanup::Retention => {
-                Ok(!earlier.chunks.is_empty() && later.is_some_and(|later| later.start_offset > earlier.start_offset))
-            }
-        }
     }
 }
