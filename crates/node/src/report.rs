@@ -234,7 +234,8 @@ fn add_directories(examination: &mut Examination, reporter: &ClusterReporter, im
                     examination.replica_lacks_space(&topic.name, log.partition, reporter.config.node_id, shortage);
                 }
             }
-            Some(DirectoryFault::full(state.name, shortage, (store.storage.log_ids().len(), leaders), store.index == reporter.stores.first().index))
+            let replicas = store.storage.log_ids().into_iter().filter(|log| image.topic_by_id(log.topic).is_some()).count();
+            Some(DirectoryFault::full(state.name, shortage, (replicas, leaders), store.index == reporter.stores.first().index))
         }
         Ok(store) => reporter.stores.old_copies(store).map(|(count, example)| (state.name, DirectoryFault::OldCopies { count, example })),
     });

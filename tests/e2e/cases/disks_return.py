@@ -403,19 +403,20 @@ def a_replaced_disk_has_to_be_mounted(cx):
 @case(**OWN)
 def a_file_that_leaves_its_data_dir_behind_gets_a_warning(cx):
     node = cx.new_broker("node")
-    node.start().stop()
 
     def warning(data_dir):
         check = ["config", "check", "--config", node.directory / "chronik.toml", "--data-dir", data_dir]
         return commands.run(cx, *check, bootstrap=False).error
 
-    for wrong in node.directory / "new", node.directory:
-        assert f"have left their data in {node.data_dir}" in warning(wrong)
+    node.start()
+    eventually(lambda: f"have left their data in {node.data_dir}" in warning(node.directory / "new"), "the node notes its directory")
+    node.stop()
+    assert f"have left their data in {node.data_dir}" in warning(node.directory)
     copy = shutil.copytree(node.data_dir, node.directory / "copy")
     equal([path for path in (node.data_dir, copy) if "CHK04" in warning(path)], [])
     for file in copy.iterdir():
         os.utime(file, (1, 1))
-    assert f"is an older copy of {node.data_dir}" in warning(copy)
+    assert f"{node.data_dir} has a later state" in warning(copy)
     node.data_dir.rename(node.directory / "moved")
     assert "CHK04" not in warning(node.directory / "new")
 

@@ -34,7 +34,11 @@ impl Setup {
             Some(own) => {
                 let is_copy = self.node_in(last)?.directory_id == own.directory_id;
                 (is_copy && changed_s(last)? > changed_s(&self.data_dir)?).then_some(())?;
-                Problem::warning(Code::Disk, format!("{data_dir} is an older copy of {}", last.display())).why(format!(
+                Problem::warning(
+                    Code::Disk,
+                    format!("{} has a later state of this node than {data_dir}", last.display()),
+                )
+                .why(format!(
                     "the last start with {file} has used that directory, and its later records are missing here"
                 ))
             }

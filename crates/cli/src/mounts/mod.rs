@@ -155,7 +155,8 @@ impl Mounts {
     /// Notes that `data_dir` belongs to a cluster, with its disk if it was empty at the start.
     pub(crate) fn on_ready(&self) {
         if let Some(setup) = self.setup.clone() {
-            look_until(Instant::now() + EXAMINED_WITHIN, move || setup.note())();
+            // The disk of the notes may hang.
+            let _ = std::thread::Builder::new().name("mounts".to_owned()).spawn(move || setup.note());
         }
         for Examined { path, data_disk, .. } in &self.directories {
             if let Some((mount_point, _)) = data_disk.as_ref().filter(|(_, disk)| disk.is_empty) {
