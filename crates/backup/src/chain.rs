@@ -187,10 +187,31 @@ impl<'a> Chain<'a> {
             let last = self.last_readable().await?.1.entry.head;
             let last_good_ms =
                 self.last_good_ms(number, last.first_point_number, key_of(&cause).unwrap_or_default()).await?;
-            let is_expired = matches!(cause, BackupError::Missing(_)) && number > 0 && last.is_expired(number);
+            let is_expired = matches!(cause, BackupError::Missing(_))
+                && number > 0
+                && (last.is_expired(number) || self.is_freed(number, &last).await?);
             Ok(Error::BrokenJournal { cause, last_good_ms, is_expired })
         };
         Box::pin(broken).await.unwrap_or_else(|error| error)
+    }
+
+    /// Returns whether an entry is among missing ones at the beginning that end exactly where a base begins. A full store may have
+    /// refused the entry with their expiry (ADR 0113).
+    async fn is_freed(&self, number: u64, last: &Head) -> Result<bool, Error> {
+        for id in self.repository.ids().await? {
+            let Ok(base) = self.repository.summary(&id).await else { continue };
+            let Some(end) = base.journal_number.filter(|end| last.owns_base(base.journal_id) && *end >= number) else {
+                continue;
+            };
+            if self.journal.has(end + 1).await? {
+                let mut before = self.journal.listed_before(end + 1).await?;
+                while let Some(seal) = before.filter(|listed| last.seals.contains(listed)) {
+                    before = self.journal.listed_before(seal).await?;
+                }
+                return Ok(before.is_none_or(|listed| last.is_expired(listed)));
+            }
+        }
+        Ok(false)
     }
 
     /// Returns the time of the last point from `first_number` on and before `number` that does not need the object. Bases share chunks.

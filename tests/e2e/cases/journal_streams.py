@@ -247,6 +247,8 @@ def restart_with_full_store(cx, **conditions):
     """Makes several bases, and restarts with a lower `keep`. Returns the journal, and its first entry and first base."""
     journal = Journal(cx, S3(cx), base_interval="1s").start()
     cx.topic(name="orders")
+    journal.wait()
+    journal.first_ms = journal.head()["exact_ms"]
     eventually(lambda: produce_lines(cx, "orders", "before") or len(journal.store.keys("backups/manifests/")) > 3, "there are four bases", 90)
     journal.wait()
     cx.broker.stop()
@@ -264,6 +266,8 @@ def a_store_that_refuses_all_writes_loses_its_expired_points_and_keeps_the_newes
     eventually(lambda: journal.keys()[0] != first_entry, "the first entry is deleted", 60)
     eventually(lambda: journal.backups("verify", code=None)["result"] == "intact", "verify knows the expiry", 60)
     assert "store is full" in " ".join(journal.backups("verify")["gaps"])
+    early = journal.backups.run("restore", "orders", "--prefix", "early.", "--until", journal.first_ms, code=None)
+    assert "broken" not in early.error, early.error
     equal(restored_values(cx, journal, "orders", "--until", journal.head()["exact_ms"]), before)
     journal.store.heal()
     journal.wait()
