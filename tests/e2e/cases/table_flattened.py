@@ -93,7 +93,7 @@ def json_schema(column, **more):
 @case(**OWN)
 def a_rename_in_a_json_schema_is_reported(cx):
     registry = Registry(cx.broker)
-    registry.call("PUT", "/config", {"compatibility": "NONE"})
+    registry("PUT", "/config", {"compatibility": "NONE"})
     for title, headers, has_id, is_reported in [
         (ROW, None, True, True),
         ("Order", HEADERS, True, True),
