@@ -1,14 +1,18 @@
 //! Recognizes Debezium's records in a table that does not unwrap them, as after its transformation `ExtractNewRecordState`.
 
+use std::collections::BTreeMap;
+
 use chronik_schema::{Schema, Struct, Type};
+use serde_json::value::RawValue;
 
 use crate::placeholder::{DELETED, properties};
 use crate::record::Record;
 
-/// The transformation can add this field to a row, for the `op` of its change event.
+/// The transformation can add this field or header to a row, for the `op` of its change event.
 pub(crate) const ADDED_OPERATION: &str = "__op";
 /// Debezium 3 gives each record headers with this prefix, whichever converter writes it.
 const HEADER_PREFIX: &[u8] = b"__debezium.context.";
+const CONNECTOR_HEADER: &[u8] = b"__debezium.context.connectorName";
 /// The record that creates a row under its changed primary key has this header.
 const OLD_KEY_HEADER: &[u8] = b"__debezium.oldkey";
 /// Debezium names the schema of a row `PREFIX.SCHEMA.TABLE.Value`.
@@ -37,19 +41,45 @@ pub(crate) fn has_header(record: &Record<'_>) -> bool {
     record.headers.iter().any(|(key, _)| key.starts_with(HEADER_PREFIX))
 }
 
-pub(crate) fn has_old_key(record: &Record<'_>) -> bool {
-    record.headers.iter().any(|(key, _)| *key == OLD_KEY_HEADER)
+/// Returns whether a record is a document of MongoDB, which may lack any field of the one before it.
+pub(crate) fn is_document(record: &Record<'_>) -> bool {
+    header(record, CONNECTOR_HEADER) == Some(b"mongodb")
 }
 
-/// Returns the letter of the operation in the JSON of a row or of a change event, also within Connect's envelope.
-pub(crate) fn operation(json: &str) -> Option<u8> {
-    let mut found = properties(json);
-    if let Some(payload) = found.get("payload").filter(|_| found.contains_key("schema")) {
-        found = properties(payload.get());
+/// Returns whether JSON without a schema is a row or a change event.
+pub(crate) fn is_json(json: &str) -> bool {
+    let found = payload(json);
+    found.contains_key(DELETED) || operation_in(&found).is_some()
+}
+
+/// Returns the letter of the operation by the headers of a record, or else by its `json`.
+pub(crate) fn operation(record: &Record<'_>, json: Option<&str>) -> Option<u8> {
+    match header(record, ADDED_OPERATION.as_bytes()) {
+        Some([letter]) => Some(*letter),
+        _ if header(record, OLD_KEY_HEADER).is_some() => Some(b'c'),
+        _ => operation_in(&payload(json?)),
     }
+}
+
+fn operation_in(found: &BTreeMap<String, &RawValue>) -> Option<u8> {
     let is_event = || EVENT_FIELDS.iter().all(|name| found.contains_key(*name));
     let text = found.get(ADDED_OPERATION).or_else(|| found.get("op").filter(|_| is_event()))?;
     if let [b'"', letter, b'"'] = text.get().as_bytes() { Some(*letter) } else { None }
+}
+
+/// Returns the properties of an object, also within Connect's envelope.
+fn payload(json: &str) -> BTreeMap<String, &RawValue> {
+    let found = properties(json);
+    match found.get("payload").filter(|_| found.contains_key("schema")) {
+        Some(&payload) => properties(payload.get()),
+        None => found,
+    }
+}
+
+/// Connect's JSON converter puts a header in quotes.
+fn header<'a>(record: &Record<'a>, name: &[u8]) -> Option<&'a [u8]> {
+    let value = record.headers.iter().rfind(|(key, _)| *key == name)?.1.unwrap_or_default();
+    Some(if let [b'"', text @ .., b'"'] = value { text } else { value })
 }
 
 fn has_struct(tree: &Type, is_wanted: &dyn Fn(&Struct) -> bool) -> bool {

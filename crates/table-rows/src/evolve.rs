@@ -27,8 +27,8 @@ pub(crate) struct Source<'a> {
     /// The column for a value that has no fields.
     pub(crate) only_column: &'static str,
     pub(crate) unwraps_debezium: bool,
-    /// The values are its rows or change events, unwrapped or not.
-    pub(crate) is_of_debezium: bool,
+    /// The values are its rows or change events, unwrapped or not, so a missing field was dropped or renamed.
+    pub(crate) has_database_columns: bool,
     /// New columns get a [`FirstUse`].
     pub(crate) arranges_columns: bool,
     /// The columns after this one are of skipped versions, and in no file. They stay only if this schema needs them.
@@ -289,7 +289,7 @@ impl Evolver<'_> {
         // first of its type that follows.
         let may_be_renamed = || {
             let is_reported = self.before.origins.values().any(|other| other.split_from == Some(column.id));
-            (self.source.is_of_debezium || scope.follows_on_number(field, origin))
+            (self.source.has_database_columns || scope.follows_on_number(field, origin))
                 && can_hold(&column.kind, &field.kind)
                 && !is_reported
         };

@@ -32,8 +32,10 @@ pub(crate) struct Plans {
     pub(crate) mapping: Mapping,
     /// The columns have changed since this was last reset.
     pub(crate) has_new_columns: bool,
-    /// The configs, a schema or a header have shown that Debezium writes the values.
+    /// The configs, a schema or a record have shown that Debezium writes the values.
     pub(crate) has_met_debezium: bool,
+    /// They come from a database without columns.
+    pub(crate) has_documents: bool,
     unwraps_debezium: bool,
     arranges_columns: bool,
     by_id: FxHashMap<SchemaId, Option<Registered>>,
@@ -105,6 +107,7 @@ impl Plans {
             mapping,
             has_new_columns: false,
             has_met_debezium: unwraps_debezium,
+            has_documents: false,
             unwraps_debezium,
             arranges_columns,
             by_id,
@@ -299,9 +302,8 @@ impl Plans {
             planned => planned,
         };
         // Debezium sends a renamed column as a new one, and the earlier one stays filled here.
-        for origin in
-            self.mapping.origins.values_mut().filter(|it| self.has_met_debezium && replaced.contains(&it.name))
-        {
+        replaced.retain(|_| self.has_database_columns());
+        for origin in self.mapping.origins.values_mut().filter(|it| replaced.contains(&it.name)) {
             origin.split_from.get_or_insert(RAW_FIELD_ID);
         }
         self.by_schema.insert(key, planned.clone());
@@ -383,7 +385,7 @@ impl Plans {
             schema_id,
             only_column,
             unwraps_debezium,
-            is_of_debezium: self.has_met_debezium,
+            has_database_columns: self.has_database_columns(),
             arranges_columns,
             last_used_column_id: None,
             compared: None,
@@ -434,15 +436,20 @@ impl Plans {
     /// Notes the properties that a row has only in `_raw`. A dropped one gets there if it does not fit its earlier type, and one
     /// of Debezium may be a column that the database has renamed.
     pub(crate) fn note_undeclared(&mut self, plan: &Plan, undeclared: &Undeclared) {
+        let has_database_columns = self.has_database_columns();
         self.mapping.note_undeclared(undeclared);
         for property @ (_, name) in undeclared {
             let paths = self.paths.get_or_insert_with(|| Paths::of(&self.mapping));
             let is_retired =
                 matches!(&plan.encoding, Encoding::Registered { retired: Some(it), .. } if it.names.contains(name));
-            let is_missed = |(path, has_column)| (is_retired || has_column || self.has_met_debezium).then_some(path);
+            let is_missed = |(path, has_column)| (is_retired || has_column || has_database_columns).then_some(path);
             let path = paths.of_property(*property).and_then(is_missed);
             self.mapping.raw_paths.extend(path.filter(|_| self.mapping.raw_paths.len() < COLUMNS_MAX));
         }
+    }
+
+    fn has_database_columns(&self) -> bool {
+        self.unwraps_debezium || (self.has_met_debezium && !self.has_documents)
     }
 
     fn clear(&mut self) {

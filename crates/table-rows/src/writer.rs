@@ -48,6 +48,8 @@ pub struct RowWriter {
     unchanged: Vec<Unchanged>,
     is_creation: bool,
     marks_deletion: bool,
+    /// The first value without a schema shows whether Debezium writes them.
+    has_examined_text: bool,
     /// See [`Shredder::flaw`].
     flaw: Option<&'static str>,
 }
@@ -73,6 +75,7 @@ impl RowWriter {
             unchanged: Vec::new(),
             is_creation: false,
             marks_deletion: false,
+            has_examined_text: false,
             flaw: None,
         }
     }
@@ -83,6 +86,7 @@ impl RowWriter {
         }
         self.unchanged.clear();
         self.plans.has_met_debezium |= self.options.is_upsert && debezium::has_header(record);
+        self.plans.has_documents |= debezium::is_document(record);
         let mut lookup = Lookup { schemas, may_change_columns: self.rows == 0, skips_retired: false, schema_id: None };
         let (keeps_raw, error) = match self.write_value(record, &mut lookup) {
             Err(Obstacle::NeedsNewFile) => return Ok(Pushed::FileFull),
@@ -133,7 +137,7 @@ impl RowWriter {
         self.marks_deletion
     }
 
-    /// Returns whether a schema or a header has shown that Debezium writes the records, or the table unwraps them.
+    /// Returns whether a schema, a header or a value has shown that Debezium writes the records, or the table unwraps them.
     pub fn has_met_debezium(&self) -> bool {
         self.plans.has_met_debezium
     }
@@ -191,14 +195,13 @@ impl RowWriter {
         self.is_creation = shredder.is_creation();
         self.marks_deletion = shredder.marks_deletion();
         self.unchanged = shredder.into_unchanged()?;
-        self.is_creation |= !self.unchanged.is_empty() && debezium::has_old_key(record);
-        let may_be_undeclared = plan.is_text() || keeps_raw;
-        if !self.unchanged.is_empty()
-            && may_be_undeclared
-            && let Ok(json) = str::from_utf8(text)
-        {
-            self.marks_deletion |= marks_deletion(json);
-            match debezium::operation(json) {
+        if plan.is_text() && self.options.is_upsert && !std::mem::replace(&mut self.has_examined_text, true) {
+            self.plans.has_met_debezium |= str::from_utf8(text).is_ok_and(debezium::is_json);
+        }
+        if !self.unchanged.is_empty() {
+            let undeclared = str::from_utf8(text).ok().filter(|_| plan.is_text() || keeps_raw);
+            self.marks_deletion |= undeclared.is_some_and(marks_deletion);
+            match debezium::operation(record, undeclared) {
                 Some(b'c') => self.is_creation = true,
                 Some(b'r') => self.unchanged.clear(),
                 _ => {}

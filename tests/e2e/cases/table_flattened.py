@@ -30,6 +30,8 @@ def a_renamed_key_column_stops_the_table(cx):
         (flat(ROW, v="a"), None, True),
         (flat("Order", v="a", __deleted="false"), None, True),
         ('{"v":"a"}', HEADERS, True),
+        ('{"before":null,"after":{"v":"a"},"source":{},"op":"c"}', None, True),
+        ('{"v":"a"}', None, False),
         (flat("Order", v="a"), None, False),
     ]:
         topic = cx.topic(1, UPSERT)
@@ -45,12 +47,12 @@ def a_renamed_key_column_stops_the_table(cx):
 
 @case(**OWN)
 def a_renamed_column_is_reported(cx):
-    for name, is_reported in (ROW, True), ("Order", False):
+    for name, headers, is_reported in (ROW, None, True), ("Order", None, False), ("Order", dict.fromkeys(HEADERS, "mongodb"), False):
         topic = cx.topic(1, UPSERT)
-        send(cx, topic, [("1", flat(name, mail="a")), ("2", flat(name, mail="b", city="c"))])
+        send(cx, topic, [("1", flat(name, mail="a")), ("2", flat(name, mail="b", city="c"))], headers=headers)
         equal(until(cx.broker, topic, rows=2)["reason"], None)
-        send(cx, topic, [("3", flat(name, email="c", city="c"))])
-        equal("two columns" in (until(cx.broker, topic, rows=3)["reason"] or ""), is_reported, name)
+        send(cx, topic, [("3", flat(name, email="c", city="c"))], headers=headers)
+        equal("two columns" in (until(cx.broker, topic, rows=3)["reason"] or ""), is_reported, (name, headers))
 
 
 @case(**OWN)
@@ -132,8 +134,9 @@ def only_an_update_takes_the_value_of_an_earlier_row(cx):
 
 
 @case(**OWN)
-def a_row_that_has_changed_its_key_takes_no_value_of_the_new_key(cx):
-    topic = cx.topic(1, UPSERT)
-    send(cx, topic, [("1", flat(ROW, body="of a removed row"))])
-    send(cx, topic, [("1", flat(ROW, body=PLACEHOLDER))], headers={"__debezium.oldkey": "2"})
-    until(cx.broker, topic, rows=1, bad_rows=1)
+def a_header_can_show_that_a_record_creates_its_row(cx):
+    for headers in {"__debezium.oldkey": "2"}, {"__op": "c"}, {"__op": '"c"'}:
+        topic = cx.topic(1, UPSERT)
+        send(cx, topic, [("1", flat(ROW, body="of a removed row"))])
+        send(cx, topic, [("1", flat(ROW, body=PLACEHOLDER))], headers=headers)
+        until(cx.broker, topic, rows=1, bad_rows=1)
