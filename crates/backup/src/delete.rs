@@ -164,8 +164,8 @@ pub async fn expired(
         let compared = expired.clone();
         let histories =
             Box::pin(histories::spare_diverged(repository, &summaries, &damaged, &mut expired, observer)).await?;
-        Box::pin(policies::spare_changed(repository, &summaries, &mut expired, observer)).await?;
-        let diverged = &compared - &expired;
+        let changed = Box::pin(policies::spare_changed(repository, &summaries, &mut expired, observer)).await?;
+        let diverged = &(&compared - &expired) | &changed;
         Box::pin(copies.spare_partitions(&diverged, &mut expired)).await?;
         // Only now, because a pin ends, and the backup that proves a loss has to outlast it.
         let pins = Pins::load(repository, Clock::Local).await?;

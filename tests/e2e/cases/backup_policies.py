@@ -52,6 +52,7 @@ def the_backups_before_a_late_compaction_stay_until_the_first_is_deleted(cx):
     equal(job.rotate(), [older, first_after, compacted])
     remarks = job.backups.run("delete", "--keep", 1, "--yes").error
     assert f"backup {last} stays, because" in remarks and f"backup {whole} stays with" in remarks, remarks
+    assert "no other backup" in job.backups.run("delete", whole, "--dry-run").error
     commands.run(cx, "topic", "delete", job.topic, "--yes")
     job.create()
     equal([job.rotate(), job.rotate()], [[newest], []], "the proof outlasts the topic")
@@ -100,9 +101,27 @@ def each_change_counts_whatever_has_come_before(cx):
     delete_before(cx, job.topic, 5)
     job.create()
     equal([job.rotate(), job.rotate()], [[first_after], []])
-    assert f"backup {whole} stays, because" in job.backups.run("delete", "--keep", 1, "--dry-run").error
+    remarks = job.backups.run("delete", "--keep", 1, "--dry-run").error
+    assert f"backup {whole} stays with" in remarks and f"backup delete {whole}" not in remarks, remarks
     job.backups("delete", empty, "--yes")
     equal(job.rotate(), [])
+    assert f"backup {whole} stays, because" in job.backups.run("delete", "--keep", 1, "--dry-run").error
+
+
+@case(**OWN)
+def a_whole_backup_stays_for_a_damaged_one_before_a_change(cx):
+    job = Rotation(cx, {})
+    job.write(range(10))
+    job.create()
+    chunks = job.backups.store.keys("backups/data/")
+    job.write(range(10))
+    job.create()
+    for key in set(job.backups.store.keys("backups/data/")) - set(chunks):
+        job.backups.store.delete(key)
+    job.set_policy("compact")
+    job.write(range(10))
+    job.create()
+    equal(job.backups("delete", "--keep", 2, "--yes")["backups"], [])
 
 
 @case(**OWN)

@@ -17,6 +17,8 @@ use crate::progress::Observer;
 /// A topic of a deleted backup, and for each partition the offsets that no kept backup is known to have.
 struct LastCopy {
     backup_id: String,
+    /// The topic is compacted, and was so in the kept backup before this one. So it is meant to lose records.
+    expects_compaction: bool,
     topic: Topic,
     offsets: Vec<Vec<Range<i64>>>,
 }
@@ -46,8 +48,10 @@ async fn compare_all(
         }
     }
     copies.retain(|copy| copy.first().is_some());
+    let kept_ids = Vec::from_iter(all.iter().rev().filter(|id| !deleted.contains(id)));
+    find_new_policies(repository, &kept_ids, &mut copies).await?;
     let mut origins = BTreeSet::new();
-    for id in all.iter().rev().filter(|id| !deleted.contains(id)) {
+    for id in kept_ids {
         if copies.is_empty() {
             break;
         }
@@ -73,6 +77,28 @@ async fn compare_all(
             offsets.start,
             offsets.end - 1
         )));
+    }
+    Ok(())
+}
+
+/// Finds the `copies` whose compaction began after the last kept backup before them. `kept_ids` has the newest first.
+async fn find_new_policies(
+    repository: &Repository,
+    kept_ids: &[&String],
+    copies: &mut [LastCopy],
+) -> Result<(), Error> {
+    let mut unknown = Vec::from_iter(copies.iter_mut().filter(|copy| copy.expects_compaction));
+    for &id in kept_ids {
+        if unknown.iter().any(|copy| *id < copy.backup_id) {
+            let policies = BTreeMap::from_iter(
+                topics(repository, id).await?.into_iter().map(|it| (it.id.clone(), it.is_compacted())),
+            );
+            unknown.retain_mut(|copy| {
+                let earlier = policies.get(&copy.topic.id).filter(|_| *id < copy.backup_id);
+                copy.expects_compaction = earlier != Some(&false);
+                earlier.is_none()
+            });
+        }
     }
     Ok(())
 }
@@ -105,6 +131,7 @@ impl LastCopy {
         };
         LastCopy {
             backup_id: backup_id.to_owned(),
+            expects_compaction: topic.is_compacted(),
             offsets: topic.partitions.iter().map(|it| Vec::from_iter(with_records(it))).collect(),
             topic,
         }
@@ -135,8 +162,8 @@ impl LastCopy {
             if rest == *offsets || !chunks.is_whole_by(&kept.id, (index, partition), replaces).await? {
                 continue;
             }
-            // A topic that was compacted before is meant to lose records, and an earlier backup has more of them.
-            let may_lack_records = *kept_id > *self.backup_id && !self.topic.is_compacted();
+            // An earlier backup has lost no records by compaction.
+            let may_lack_records = *kept_id > *self.backup_id && !self.expects_compaction;
             if !may_lack_records
                 || has_fewer_records((kept, &self.topic), index as usize, repository).await? == Some(false)
             {

@@ -51,19 +51,24 @@ struct Doubt<'a> {
 /// The names of the topics for which a backup stays, by its index and the change.
 type Reasons = BTreeMap<(usize, Change), BTreeSet<String>>;
 
-/// Takes these backups out of the `expired` indexes.
+/// Takes these backups out of the `expired` indexes. Returns them all, also those that had not expired.
 pub(super) async fn spare_changed(
     repository: &Repository,
     summaries: &[Summary],
     expired: &mut BTreeSet<usize>,
     observer: &dyn Observer,
-) -> Result<(), Error> {
+) -> Result<BTreeSet<usize>, Error> {
     let mut reasons = Reasons::new();
     for job in BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series().job)) {
         let members = Vec::from_iter((0..summaries.len()).filter(|index| summaries[*index].series().job == job));
         reasons.append(&mut Box::pin(find_changes(repository, summaries, &members, expired)).await?);
     }
-    reasons.retain(|(index, _), _| expired.contains(index));
+    let needed = BTreeSet::from_iter(reasons.keys().map(|(index, _)| *index));
+    // The advice to delete a backup would ignore the earlier change for which it stays too.
+    let followers =
+        BTreeSet::from_iter(reasons.keys().filter(|(index, it)| *index != it.index).map(|(index, _)| *index));
+    reasons
+        .retain(|(index, change), _| expired.contains(index) && (*index != change.index || !followers.contains(index)));
     for ((index, change), names) in reasons {
         expired.remove(&index);
         let (id, first) = (&summaries[index].id, &summaries[change.index].id);
@@ -81,7 +86,7 @@ pub(super) async fn spare_changed(
             format!("note: backup {id} stays with backup {first}, because it may have further records from before {cleanup}")
         }));
     }
-    Ok(())
+    Ok(needed)
 }
 
 /// `members` are the backups of one job, oldest first.
@@ -94,11 +99,7 @@ async fn find_changes(
     let (mut seen, mut reasons) = (BTreeMap::<String, Seen>::new(), Reasons::new());
     let mut note =
         |index, change, topic: &Topic| _ = reasons.entry((index, change)).or_default().insert(topic.name.clone());
-    for (position, &index) in members.iter().enumerate() {
-        let others = seen.values().map(|seen| &seen.index).chain(&members[position..]);
-        if !others.into_iter().any(|other| expired.contains(other)) {
-            break;
-        }
+    for &index in members {
         let topics = match repository.manifest(&summaries[index].id).await {
             Err(error) if is_damage(&error) => continue,
             read => read?.contents.topics,
