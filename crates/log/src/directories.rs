@@ -40,8 +40,8 @@ const LEDGER_STEP_BYTES: usize = 16 << 10;
 pub enum DirectoryError {
     #[error(
         "{path} cannot be used: {reason}\n\nIts records were not changed.\n\n\
-         Fix: mount each disk at its path, or correct data_dir and data_dirs. A new directory must be empty \
-         (docs/operate/disks.md)"
+         Fix: mount each disk at its path, or correct data_dir and data_dirs. A new directory must be empty. \
+         One with a file node.properties has the data of a node, so do not empty it (docs/operate/disks.md)"
     )]
     Unusable { path: PathBuf, reason: String },
     #[error(

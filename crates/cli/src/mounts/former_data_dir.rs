@@ -24,13 +24,21 @@ pub(super) struct Setup {
     pub(super) notes: Notes,
 }
 
+/// A reason to doubt `data_dir`.
+pub(super) struct Doubt {
+    pub(super) warning: Problem,
+    /// The start is not noted, so that the way back to the real directory gets no warning.
+    pub(super) is_older_copy: bool,
+}
+
 impl Setup {
     /// Returns the warning if `data_dir` has no node while that of an earlier start has, or is an older copy of the last one.
-    pub(super) fn examine(&self) -> Option<Problem> {
+    pub(super) fn examine(&self) -> Option<Doubt> {
         let noted = self.notes.data_dirs_of(&self.file);
         let last = noted.first().filter(|last| **last != self.data_dir)?;
         let (file, data_dir) = (self.file.display(), self.data_dir.display());
-        let problem = match Identity::read_any(&RealDisk, &self.data_dir).ok()? {
+        let own = Identity::read_any(&RealDisk, &self.data_dir).ok()?;
+        let problem = match &own {
             Some(own) => {
                 let is_copy = self.node_in(last)?.directory_id == own.directory_id;
                 (is_copy && changed_s(last)? > changed_s(&self.data_dir)?).then_some(())?;
@@ -39,7 +47,7 @@ impl Setup {
                     format!("{} has a later state of this node than {data_dir}", last.display()),
                 )
                 .why(format!(
-                    "the last start with {file} has used that directory, and its later records are missing here"
+                    "the last start with {file} has used that directory, and its later records may be missing here"
                 ))
             }
             None => {
@@ -50,10 +58,11 @@ impl Setup {
                     .why(format!("earlier starts with {file} have left their data in {}", others.join(" and in ")))
             }
         };
-        Some(problem.fix(format!(
-            "unless that is meant, stop the node, and set `data_dir` back. Keep {data_dir}, which gets the records that clients \
-             write until then (docs/operate/disks.md)"
-        )))
+        let warning = problem.fix(format!(
+            "unless that is meant, stop the node, set `data_dir` back, and take {data_dir} out of `data_dirs`. Keep that directory, \
+             which gets the records that clients write until then (docs/operate/disks.md)"
+        ));
+        Some(Doubt { warning, is_older_copy: own.is_some() })
     }
 
     /// Notes that the node has run in `data_dir`.

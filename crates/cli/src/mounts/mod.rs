@@ -23,7 +23,7 @@ use chronik_state::stores::{DataDisk, DiskFacts, MountEvidence, Unmounted, Unmou
 use chronik_tier::Location;
 use tracing::warn;
 
-use self::former_data_dir::Setup;
+use self::former_data_dir::{Doubt, Setup};
 use self::notes::Notes;
 
 /// With this file in a directory, an operator lets the node use it on the disk where it lies now.
@@ -40,7 +40,7 @@ pub(crate) struct Mounts {
     directories: Vec<Examined>,
     /// `None` without a configuration file.
     setup: Option<Setup>,
-    former_data_dir: Option<Problem>,
+    former_data_dir: Option<Doubt>,
     /// An empty node gets the records of its leader, or those of a journal.
     recovers: bool,
     has_peers: bool,
@@ -107,7 +107,7 @@ impl Mounts {
             .flat_map(|verdict| self.problems(verdict))
             .chain(self.wrong_disk())
             .chain(self.accepted())
-            .chain(self.former_data_dir.clone());
+            .chain(self.former_data_dir.iter().map(|doubt| doubt.warning.clone()));
         problems.map(|problem| Problem::warning(Code::Disk, problem.what).why(problem.why).fix(problem.fix)).collect()
     }
 
@@ -126,7 +126,7 @@ impl Mounts {
             return Err(problem);
         }
         let doubts = self.problems(UnmountedUse::Doubtful).chain(self.wrong_disk()).chain(self.accepted());
-        for problem in doubts.chain(self.former_data_dir.clone()) {
+        for problem in doubts.chain(self.former_data_dir.iter().map(|doubt| doubt.warning.clone())) {
             warn!("{}: {}. Fix: {}", problem.what, problem.why, problem.fix);
         }
         for directory in &self.directories {
@@ -154,7 +154,8 @@ impl Mounts {
 
     /// Notes that `data_dir` belongs to a cluster, with its disk if it was empty at the start.
     pub(crate) fn on_ready(&self) {
-        if let Some(setup) = self.setup.clone() {
+        let is_older_copy = self.former_data_dir.as_ref().is_some_and(|doubt| doubt.is_older_copy);
+        if let Some(setup) = self.setup.clone().filter(|_| !is_older_copy) {
             // The disk of the notes may hang.
             let _ = std::thread::Builder::new().name("mounts".to_owned()).spawn(move || setup.note());
         }
