@@ -101,11 +101,24 @@ def each_change_counts_whatever_has_come_before(cx):
     delete_before(cx, job.topic, 5)
     job.create()
     equal([job.rotate(), job.rotate()], [[first_after], []])
-    remarks = job.backups.run("delete", "--keep", 1, "--dry-run").error
-    assert f"backup {whole} stays with" in remarks and f"backup delete {whole}" not in remarks, remarks
+    assert f"backup {whole} stays, because" in job.backups.run("delete", "--keep", 1, "--dry-run").error
     job.backups("delete", empty, "--yes")
     equal(job.rotate(), [])
-    assert f"backup {whole} stays, because" in job.backups.run("delete", "--keep", 1, "--dry-run").error
+
+
+@case(CLEANER, **OWN)
+def the_repair_of_a_policy_brings_no_advice_to_delete_the_last_copy(cx):
+    job = Rotation(cx, {})
+    job.create()
+    job.set_policy("compact")
+    job.write([99] * 10)
+    whole = job.create()
+    commands.run(cx, "topic", "set", job.topic, *(f"{name}={value}" for name, value in SEGMENTS.items()))
+    job.await_compaction_of(0)
+    job.set_policy("delete")
+    job.create("--full")
+    remarks = job.backups.run("delete", "--keep", 1, "--dry-run").error
+    assert f"backup {whole} stays with" in remarks and f"backup delete {whole}" not in remarks, remarks
 
 
 @case(**OWN)
