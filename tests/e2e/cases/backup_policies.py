@@ -2,6 +2,7 @@
 
 import time
 
+from confluent_kafka import TopicPartition
 from harness import commands
 from harness.backups import Backups, records
 from harness.context import equal, eventually
@@ -119,6 +120,24 @@ def the_repair_of_a_policy_brings_no_advice_to_delete_the_last_copy(cx):
     job.create("--full")
     remarks = job.backups.run("delete", "--keep", 1, "--dry-run").error
     assert f"backup {whole} stays with" in remarks and f"backup delete {whole}" not in remarks, remarks
+
+
+@case(**OWN)
+def each_partition_keeps_its_last_whole_backup(cx):
+    backups, admin, topic = Backups(cx, Directory(cx)), cx.admin(), cx.topic(2, {"cleanup.policy": "compact"})
+
+    def create(*deleted):
+        for partition in deleted:
+            [done] = admin.delete_records([TopicPartition(topic, partition, 1)]).values()
+            done.result(30)
+        for partition in 0, 1:
+            produce_all(cx.producer(), topic, [(b"key", b"value")], partition=partition)
+        return backups("create")["backup"]
+
+    create()
+    commands.run(cx, "topic", "set", topic, "cleanup.policy=delete")
+    _, needless, _, later, _ = create(), create(0), create(), create(1), create()
+    equal([backups("delete", "--keep", 1, "--yes")["backups"] for _ in range(2)], [[needless, later], []])
 
 
 @case(**OWN)

@@ -1,7 +1,7 @@
 //! Keeps the backups from before a change of `cleanup.policy`, which may be a mistake.
 //!
-//! The last backup under the old policy stays. The cleanup may begin only later, so the last one that has all records of its successor
-//! stays too. That one also proves the change, once the topic is deleted.
+//! The last backup under the old policy stays. The cleanup may begin only later, so for each partition the last one that has all
+//! records of its successor stays too. Such a backup also proves the change, once the topic is deleted.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,19 +34,23 @@ struct Change {
 struct Seen {
     index: usize,
     topic: Topic,
-    /// The changes whose cleanup has not shown since the first backup after them.
-    changes: Vec<Change>,
+    /// By cleanup, its last change, and the partitions in which it has shown since the first backup after that.
+    pending: BTreeMap<Cleanup, (Change, BTreeSet<usize>)>,
 }
 
-/// Two states of a topic, between which a cleanup may have removed records.
+/// Two states of a partition, between which a cleanup may have removed records.
 #[derive(Clone, Copy)]
 struct Doubt<'a> {
     cleanup: Cleanup,
     later: &'a Topic,
     earlier: &'a Topic,
-    /// The cleanup is switched on, so a damaged chunk may hide its work.
+    partition: usize,
+    /// The cleanup is pending there, so a damaged chunk may hide its work.
     is_expected: bool,
 }
+
+/// By the ID of a topic and a cleanup: the partitions from which it may have removed records, and whether that is certain.
+type Cleaned = BTreeMap<(String, Cleanup), BTreeMap<usize, bool>>;
 
 /// The names of the topics for which a backup stays, by its index and the change.
 type Reasons = BTreeMap<(usize, Change), BTreeSet<String>>;
@@ -104,86 +108,98 @@ async fn find_changes(
             Err(error) if is_damage(&error) => continue,
             read => read?.contents.topics,
         };
-        let mut doubts = Vec::new();
-        for (later, before) in topics.iter().filter_map(|topic| Some((topic, seen.get(&topic.id)?))) {
-            for cleanup in Cleanup::ALL {
-                let is_expected = before.change_of(cleanup).is_some();
-                if is_expected || (cleanup.applies_to(&before.topic) == Some(false) && expired.contains(&before.index))
-                {
-                    doubts.push(Doubt { cleanup, later, earlier: &before.topic, is_expected });
-                }
-            }
-        }
-        let cleaned = find_cleanups(&doubts, repository).await?;
+        let pairs = topics.iter().filter_map(|topic| Some((topic, seen.get(&topic.id)?)));
+        let doubts = pairs.flat_map(|(topic, before)| before.doubts(topic, expired.contains(&before.index)));
+        let mut cleaned = find_cleanups(Vec::from_iter(doubts), repository).await?;
         for topic in topics {
-            let mut changes = Vec::new();
-            for (before, cleanup) in
-                seen.get(&topic.id).into_iter().flat_map(|before| Cleanup::ALL.map(|it| (before, it)))
-            {
-                let is_cleaned = cleaned.contains(&(topic.id.clone(), cleanup));
-                let may_begin = is_cleaned || cleanup.applies_to(&topic) == Some(true);
-                match before.change_of(cleanup) {
-                    Some(change) if is_cleaned => note(before.index, change, &topic),
-                    Some(change) => changes.push(change),
-                    None if may_begin && cleanup.applies_to(&before.topic) == Some(false) => {
+            let mut pending = BTreeMap::new();
+            if let Some(before) = seen.remove(&topic.id) {
+                pending = before.pending;
+                for cleanup in Cleanup::ALL {
+                    let cleaned = cleaned.remove(&(topic.id.clone(), cleanup)).unwrap_or_default();
+                    let is_open = |done: &BTreeSet<usize>| cleaned.keys().any(|partition| !done.contains(partition));
+                    if let Some((change, done)) = pending.get_mut(&cleanup).filter(|(_, done)| is_open(done)) {
+                        note(before.index, *change, &topic);
+                        done.extend(
+                            cleaned.iter().filter_map(|(partition, is_certain)| is_certain.then_some(partition)),
+                        );
+                    }
+                    let may_begin = !cleaned.is_empty() || cleanup.applies_to(&topic) == Some(true);
+                    if may_begin && cleanup.applies_to(&before.topic) == Some(false) {
                         let change = Change { index: before.index, cleanup };
                         note(before.index, change, &topic);
-                        changes.push(change);
+                        pending.insert(cleanup, (change, BTreeSet::new()));
                     }
-                    None => {}
                 }
             }
-            seen.insert(topic.id.clone(), Seen { index, topic, changes });
+            pending.retain(|_, (_, done)| done.len() < topic.partitions.len());
+            seen.insert(topic.id.clone(), Seen { index, topic, pending });
         }
     }
-    seen.values().for_each(|last| last.changes.iter().for_each(|change| note(last.index, *change, &last.topic)));
+    for last in seen.values() {
+        last.pending.values().for_each(|(change, _)| note(last.index, *change, &last.topic));
+    }
     Ok(reasons)
 }
 
-/// Returns the cleanups that have removed records, each with the ID of its topic.
-async fn find_cleanups(doubts: &[Doubt<'_>], repository: &Repository) -> Result<BTreeSet<(String, Cleanup)>, Error> {
-    let found = RefCell::new(BTreeSet::new());
-    let logs = doubts.iter().flat_map(|doubt| (0..doubt.earlier.partitions.len()).map(move |index| (doubt, index)));
-    let compare = async |(doubt, index): (&Doubt<'_>, usize)| {
+async fn find_cleanups(doubts: Vec<Doubt<'_>>, repository: &Repository) -> Result<Cleaned, Error> {
+    let cleaned = RefCell::new(Cleaned::new());
+    let compare = async |doubt: &Doubt<'_>| {
         let key = (doubt.later.id.clone(), doubt.cleanup);
-        let is_known = found.borrow().contains(&key);
-        if !is_known && doubt.holds_for(index, repository).await? {
-            found.borrow_mut().insert(key);
+        // One partition is enough to show a new change.
+        let is_needed = doubt.is_expected || !cleaned.borrow().contains_key(&key);
+        let holds = if is_needed { doubt.holds(repository).await? } else { Some(false) };
+        if holds.unwrap_or(doubt.is_expected) {
+            cleaned.borrow_mut().entry(key).or_default().insert(doubt.partition, holds.is_some());
         }
         Ok::<_, Error>(())
     };
-    stream::iter(logs).map(|log| Box::pin(compare(log))).buffer_unordered(PARALLEL_CHUNKS).try_collect::<()>().await?;
-    let mut found = found.take();
-    for Doubt { cleanup, later, earlier, .. } in doubts {
-        // Another history has other records, and its own rule.
-        let key = (later.id.clone(), *cleanup);
-        if found.contains(&key) {
+    let compared = stream::iter(&doubts).map(|doubt| Box::pin(compare(doubt)));
+    compared.buffer_unordered(PARALLEL_CHUNKS).try_collect::<()>().await?;
+    let mut cleaned = cleaned.take();
+    let topics =
+        BTreeMap::from_iter(doubts.iter().map(|it| ((it.later.id.clone(), it.cleanup), (it.later, it.earlier))));
+    // Another history has other records, and its own rule.
+    for (key, (later, earlier)) in topics {
+        if cleaned.contains_key(&key) {
             let ends = ends_of(slice::from_ref(earlier));
             if !diverged(slice::from_ref(later), &[&ends], Damaged::IsSkipped, repository).await?.is_empty() {
-                found.remove(&key);
+                cleaned.remove(&key);
             }
         }
     }
-    Ok(found)
+    Ok(cleaned)
 }
 
 impl Seen {
-    fn change_of(&self, cleanup: Cleanup) -> Option<Change> {
-        self.changes.iter().copied().find(|change| change.cleanup == cleanup)
+    /// Returns the pending cleanups, and those that a policy may have had only between this backup and the `later` one.
+    fn doubts<'a>(&'a self, later: &'a Topic, is_expired: bool) -> impl Iterator<Item = Doubt<'a>> {
+        Cleanup::ALL.into_iter().flat_map(move |cleanup| {
+            let may_be_unseen = is_expired && cleanup.applies_to(&self.topic) == Some(false);
+            (0..self.topic.partitions.len()).filter_map(move |partition| {
+                let is_expected = self.pending.get(&cleanup).is_some_and(|(_, done)| !done.contains(&partition));
+                (is_expected || may_be_unseen).then_some(Doubt {
+                    cleanup,
+                    later,
+                    earlier: &self.topic,
+                    partition,
+                    is_expected,
+                })
+            })
+        })
     }
 }
 
 impl Doubt<'_> {
-    async fn holds_for(&self, index: usize, repository: &Repository) -> Result<bool, Error> {
-        let (later, earlier) = (self.later.partitions.get(index), &self.earlier.partitions[index]);
-        Ok(match self.cleanup {
-            Cleanup::Compaction => {
-                has_fewer_records((self.later, self.earlier), index, repository).await?.unwrap_or(self.is_expected)
-            }
-            Cleanup::Retention => {
-                !earlier.chunks.is_empty() && later.is_some_and(|later| later.start_offset > earlier.start_offset)
-            }
-        })
+    /// Returns `None` if a chunk is damaged.
+    async fn holds(&self, repository: &Repository) -> Result<Option<bool>, Error> {
+        let (later, earlier) = (self.later.partitions.get(self.partition), &self.earlier.partitions[self.partition]);
+        match self.cleanup {
+            Cleanup::Compaction => has_fewer_records((self.later, self.earlier), self.partition, repository).await,
+            Cleanup::Retention => Ok(Some(
+                !earlier.chunks.is_empty() && later.is_some_and(|later| later.start_offset > earlier.start_offset),
+            )),
+        }
     }
 }
 
