@@ -74,12 +74,28 @@ pub fn preview_wal_directory(disk: &dyn Disk, options: &StorageOptions) -> Resul
     {
         return Ok(Some(format!("{} lacks the write-ahead log of its last run", path.display())));
     }
+    if let Some(Location { log: Place::External { .. }, stamp, next_stamp, .. }) = &location
+        && let Some(owner) = Owner::read(disk, &path)?.filter(|owner| owner.stamp != *stamp && Some(owner.stamp) != *next_stamp)
+        // A running node may have stamped both in between.
+        && Location::read(disk, root)?.is_some_and(|again| again.stamp == *stamp && again.next_stamp == *next_stamp)
+    {
+        return Ok(Some(format!("{} {} the data directory", path.display(), relation(owner.stamp, *stamp))));
+    }
     // A start removes the remains of an interrupted move.
     let is_settled = location.is_none_or(|location| location.obsolete.is_none());
     match wanted.filter(|wanted| is_settled && *wanted != path).map(|wanted| relocate::check_empty(disk, &wanted, root))
     {
         Some(Err(StorageError::WalDirectory(refusal))) => Ok(refusal.to_string().lines().next().map(str::to_owned)),
         _ => Ok(None),
+    }
+}
+
+/// Returns the words between a `wal_dir` and a data directory whose stamps differ.
+fn relation(of_wal: Stamp, of_data: Stamp) -> &'static str {
+    match of_wal.generation.cmp(&of_data.generation) {
+        std::cmp::Ordering::Less => "is older than",
+        std::cmp::Ordering::Equal => "was last used with another copy of",
+        std::cmp::Ordering::Greater => "is newer than",
     }
 }
 
@@ -184,11 +200,7 @@ impl WalDirectory {
         };
         let Location { stamp, next_stamp, .. } = self.location;
         if owner.stamp != stamp && Some(owner.stamp) != next_stamp && !options.lacks(Mutation::WalStampUnchecked) {
-            let relation = match owner.stamp.generation.cmp(&stamp.generation) {
-                std::cmp::Ordering::Less => "is older than",
-                std::cmp::Ordering::Equal => "was last used with another copy of",
-                std::cmp::Ordering::Greater => "is newer than",
-            };
+            let relation = relation(owner.stamp, stamp);
             return Err(WalDirectoryError::OtherTime { path, data_directory, relation }.into());
         }
         // Only the start of a node with this `wal_dir` may take the log from the original.

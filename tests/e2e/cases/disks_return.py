@@ -7,6 +7,7 @@ import subprocess
 
 from confluent_kafka.admin import NewPartitions, NewTopic
 from harness import commands, frozen, http
+from harness.broker import Chronik
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.disks import contents, give, joined_values, layout, start_with_records, wait_for_offline, write_to_each
@@ -429,3 +430,47 @@ def no_node_is_founded_beside_a_listed_data_dir(cx):
     give(node, "data", "old")
     assert_refused(node, f"{node.directory / 'old'} in data_dirs is the data_dir of one")
     assert not (node.data_dir / "node.properties").exists()
+
+
+class Movable(Chronik):
+    data_dir = None
+
+
+@case(**OWN)
+def a_return_to_a_node_that_began_by_mistake_gets_a_warning(cx):
+    node = cx.end_with_case(Movable(cx.directory / "node"))
+    real, mistake = node.directory / "real", node.directory / "mistake"
+
+    def warning(data_dir):
+        return commands.run(cx, "config", "check", "--config", node.directory / "chronik.toml", "--data-dir", data_dir, bootstrap=False).error
+
+    def run_in(data_dir, probe, text):
+        node.data_dir = data_dir
+        node.start()
+        eventually(lambda: text in warning(probe), "the node notes its directory")
+        node.stop()
+
+    run_in(real, mistake, f"have left their data in {real}")
+    run_in(mistake, node.directory / "new", f"{real} and in {mistake}")
+    wait_for_log(node, f"the node begins anew in {mistake}")
+    assert "CHK04" not in warning(real)
+    run_in(real, mistake, f"{mistake} has another node than {real}")
+
+
+@case(**OWN)
+def the_check_knows_an_outdated_copy_of_wal_dir(cx):
+    node = cx.new_broker("node")
+    old, new = node.directory / "old", node.directory / "new"
+
+    def check(wal_dir):
+        node.tables["storage"] = {"wal_dir": str(wal_dir)}
+        node.prepare()
+        return commands.run(cx, "config", "check", "--config", node.directory / "chronik.toml", "--data-dir", node.data_dir, bootstrap=False).error
+
+    old.mkdir()
+    check(old)
+    node.start().stop()
+    shutil.copytree(old, new)
+    assert "would not start" not in check(new)
+    node.start().stop()
+    assert f"would not start: {old} is older than" in check(old)

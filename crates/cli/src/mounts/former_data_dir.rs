@@ -11,8 +11,8 @@ use chronik_state::ids::BrokerId;
 
 use super::notes::Notes;
 
-/// A few wrong starts in a row do not displace the real directory.
-const NOTED_MAX: usize = 4;
+/// Beyond so many directories, a further one takes the place of the newest. So wrong starts do not displace the real one.
+const NOTED_MAX: usize = 8;
 
 /// The configuration file of a node, and the `data_dir` of this start. A look at any of its directories may hang.
 #[derive(Clone)]
@@ -32,16 +32,26 @@ pub(super) struct Doubt {
 }
 
 impl Setup {
-    /// Returns the warning if `data_dir` has no node while that of an earlier start has, or is an older copy of the last one.
+    /// Returns the warning if `data_dir` has no node while that of an earlier start has, is an older copy of the last one,
+    /// or has a node that began after the last one's. The way back to an earlier node gets none.
     pub(super) fn examine(&self) -> Option<Doubt> {
         let noted = self.notes.data_dirs_of(&self.file);
-        let last = noted.first().filter(|last| **last != self.data_dir)?;
+        let (last, noted) = noted.split_first().filter(|(last, _)| **last != self.data_dir)?;
         let (file, data_dir) = (self.file.display(), self.data_dir.display());
         let own = Identity::read_any(&RealDisk, &self.data_dir).ok()?;
+        let both = own.as_ref().zip(self.node_in(last));
+        let is_copy = both.as_ref().map(|(own, other)| own.directory_id == other.directory_id);
         let problem = match &own {
-            Some(own) => {
-                let is_copy = self.node_in(last)?.directory_id == own.directory_id;
-                (is_copy && changed_s(last)? > changed_s(&self.data_dir)?).then_some(())?;
+            Some(_) if !is_copy? => {
+                let position = |path: &Path| noted.iter().position(|known| known == path);
+                let is_sibling =
+                    both.is_some_and(|(own, other)| own.cluster_id == other.cluster_id && own.node_id != other.node_id);
+                (position(&self.data_dir)? > position(last)? && !is_sibling).then_some(())?;
+                Problem::warning(Code::Disk, format!("{data_dir} has another node than {}", last.display()))
+                    .why(format!("the last start with {file} has used that directory, and its data are missing here"))
+            }
+            Some(_) => {
+                (changed_s(last)? > changed_s(&self.data_dir)?).then_some(())?;
                 Problem::warning(
                     Code::Disk,
                     format!("{} has a later state of this node than {data_dir}", last.display()),
@@ -62,17 +72,21 @@ impl Setup {
             "unless that is meant, stop the node, set `data_dir` back, and take {data_dir} out of `data_dirs`. Keep that directory, \
              which gets the records that clients write until then (docs/operate/disks.md)"
         ));
-        Some(Doubt { warning, is_older_copy: own.is_some() })
+        Some(Doubt { warning, is_older_copy: is_copy == Some(true) })
     }
 
     /// Notes that the node has run in `data_dir`.
     pub(super) fn note(&self) {
-        let mut noted = self.notes.data_dirs_of(&self.file);
+        let noted = self.notes.data_dirs_of(&self.file);
         if noted.first() != Some(&self.data_dir) {
-            noted.retain(|path| *path != self.data_dir);
-            noted.insert(0, self.data_dir.clone());
-            noted.truncate(NOTED_MAX);
-            self.notes.set_data_dirs_of(&self.file, &noted);
+            let mut known = Vec::from_iter(noted.into_iter().skip(1));
+            if !known.contains(&self.data_dir) {
+                known.retain(|path| path.exists());
+                known.truncate(NOTED_MAX - 1);
+                known.push(self.data_dir.clone());
+            }
+            known.insert(0, self.data_dir.clone());
+            self.notes.set_data_dirs_of(&self.file, &known);
         }
     }
 

@@ -81,7 +81,7 @@ impl Notes {
         self.note(&data_dir.join(REPLACED), mount_point, &format!("{}\n", data_dir.display()));
     }
 
-    /// Returns the `data_dir` of the last starts with this configuration `file`, the last first.
+    /// Returns the `data_dir` of the last start with this configuration `file`, and then those of all starts, the earliest first.
     pub(super) fn data_dirs_of(&self, file: &Path) -> Vec<PathBuf> {
         let name = self.file_name(&file.join(DATA_DIRS));
         let text = self.places.iter().find_map(|place| fs::read_to_string(place.join(&name)).ok());
