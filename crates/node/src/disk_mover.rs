@@ -310,8 +310,8 @@ impl Move<'_> {
         let is_synced = || {
             self.source.is_offline() || self.replica.log.is_durable_at(lsn) || self.source.commit.ask_for_full_sync()
         };
-        let has_failed = || self.mover.agreed(id).is_none_or(|agreed| may_reopen(&agreed, publisher.config.node_id));
-        while !(is_synced() && has_failed()) {
+        let is_offline = || self.mover.agreed(id).is_none_or(|agreed| may_reopen(&agreed, publisher.config.node_id));
+        while !(is_synced() && is_offline()) {
             sleep(LOOK_EVERY).await;
         }
         let (stores, origin, target) = (Arc::clone(&self.mover.stores), self.source.index, self.target.index);

@@ -24,6 +24,7 @@ const USAGE: &str = "chronik-sim soak                        whole clusters, see
                      chronik-sim lanes soak|replay|rules     several connections between two nodes; also lane-outages\n\
                      chronik-sim outages soak|replay|rules   a disk that loses writes, and lasting faults of disks and links\n\
                      chronik-sim stores soak|replay|rules    nodes with several disks that fail, hang, or return empty, old or swapped\n\
+                     chronik-sim switches soak|replay|rules  the same, while replicas are closed for moves between disks\n\
                      chronik-sim handovers soak|replay|rules stops, elections and moves under producers with acks=1\n\
                      chronik-sim bank soak|replay|rules      transactions, compaction and a consumer group\n\
                      chronik-sim acks soak|rules             cumulative acks of many partitions on one connection\n\
@@ -52,6 +53,7 @@ fn main() -> ExitCode {
         ["lanes", rest @ ..] => clusters(&cluster::Plan::LANES, rest),
         ["lane-outages", rest @ ..] => clusters(&cluster::Plan::LANE_OUTAGES, rest),
         ["outages", rest @ ..] => clusters(&cluster::Plan::OUTAGES, rest),
+        ["switches", rest @ ..] => clusters(&cluster::Plan::SWITCHES, rest),
         ["stores", rest @ ..] => clusters(&cluster::Plan::STORES, rest),
         ["handovers", rest @ ..] => clusters(&cluster::Plan::HANDOVERS, rest),
         ["quorum-members", rest @ ..] => clusters(&cluster::Plan::QUORUM_MEMBERS, rest),
@@ -113,6 +115,7 @@ fn cluster_soak(plan: &cluster::Plan, seeds: u64, from: u64) -> ExitCode {
         _ if plan.has_lanes && plan.has_outages => "lane-outages",
         _ if plan.has_lanes => "lanes",
         _ if plan.has_outages => "outages",
+        _ if plan.has_switches => "switches",
         _ if plan.has_stores => "stores",
         _ if plan.has_handovers => "handovers",
         (false, false) => "cluster",
@@ -149,6 +152,8 @@ fn cluster_rules(plan: &cluster::Plan, seeds: u64) -> ExitCode {
         (if plan.has_outages { Rule::LANE_OUTAGES.to_vec() } else { Rule::LANES.to_vec() }, Vec::new())
     } else if plan.has_outages {
         (Rule::OUTAGES.to_vec(), Order::OUTAGES.to_vec())
+    } else if plan.has_switches {
+        (Rule::SWITCHES.to_vec(), Vec::new())
     } else if plan.has_stores {
         (Rule::STORES.to_vec(), Vec::new())
     } else if plan.has_handovers {

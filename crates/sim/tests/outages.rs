@@ -68,3 +68,13 @@ fn rules_of_stores_are_missed() {
     let is_superfluous = |rule: &Rule| cluster::missed(*rule, &Plan::STORES, SEEDS_TO_MISS).is_none();
     assert_eq!(Vec::from_iter(Rule::STORES.into_iter().filter(is_superfluous)), []);
 }
+
+#[test]
+fn nothing_is_lost_while_replicas_are_closed_for_switches() {
+    for seed in 0..chronik_sim::seeds(15, 300) {
+        let outcome = cluster::run(seed, &Plan::SWITCHES);
+        assert_eq!(outcome.broken, None, "cargo run --release -p chronik-sim -- switches replay {seed}");
+    }
+    let is_superfluous = |rule: &Rule| cluster::missed(*rule, &Plan::SWITCHES, SEEDS_TO_MISS).is_none();
+    assert_eq!(Vec::from_iter(Rule::SWITCHES.into_iter().filter(is_superfluous)), []);
+}

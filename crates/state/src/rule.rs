@@ -404,12 +404,20 @@ rules! {
     DISK_MOVES {
         /// A replica is closed from the last copy of its records until the ledger has switched. Else the copy lacks records.
         SwitchingReplicasStayClosed,
-        /// It opens again only after the metadata has its failure. Else a leader forgets its proposals within one leader epoch.
+        /// A failure of its disk meanwhile is reported. Else an election takes a torn log for whole.
+        ClosedReplicasStillFail,
+        /// It opens again only after the metadata has its closing. Else a leader forgets its proposals within one leader epoch.
         SwitchesAwaitTheFailure,
         /// It is closed only if enough other replicas are in sync, or all. Else the partition stops until a missing one returns.
         SwitchesWaitForReplicas,
         /// The old copy stays while a later leader epoch has taken its offsets in the present one. Else its records are lost.
         OldCopiesAreCompared,
+    }
+
+    /// The rules for a replica that is closed for such a move.
+    SWITCHES {
+        /// It stays a voter or an eligible leader. Else the loss of one other replica leaves the partition without a leader.
+        ClosedReplicasStayWhole,
     }
 
     /// The rules for one bad disk or link.

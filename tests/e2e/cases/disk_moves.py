@@ -14,6 +14,7 @@ from harness.flow import read_all
 from harness.members import ElasticCluster
 from harness.records import produce_all
 from harness.registry import Skipped, breadth, case
+from harness.topics import placed_topic
 
 CORDONED, RATE = "cordoned.log.dirs", "replica.alter.log.dirs.io.max.bytes.per.second"
 INVALID_REPLICATION_FACTOR, INVALID_REPLICA_ASSIGNMENT = 38, 39
@@ -352,3 +353,24 @@ def an_emptied_directory_keeps_the_audit_file_and_the_links_of_another(cx):
     node.start()
     error = commands.run(cx, "cluster", "empty-disk", "--node", 1, third, code=8).error
     assert f"link {second}/wal" in error and "audit.log" in error, error
+
+
+@case(nodes=3, only_chronik=True)
+def a_partition_outlasts_the_loss_of_its_leader_during_a_move(cx):
+    """The long session keeps the silent leader in office until the replica has moved."""
+    cluster = ElasticCluster(cx, replication={"session_timeout_ms": 600_000})
+    for node in cluster.nodes:
+        give(node, "data", "second")
+    cluster.start()
+    mover = cluster.metadata_leader()
+    leader, third = cluster.others(mover)
+    topic = placed_topic(cx, [[leader.node_id, mover.node_id, third.node_id]])
+    produce_all(cx.producer(), topic, [(None, b"before")])
+    leader.pause()
+    [target] = [name for name, partitions in layout(mover, topic).items() if not partitions]
+    equal(move(mover, topic, 0, mover.directory / target), 0)
+    eventually(lambda: layout(mover, topic)[target] == [0] and not futures(mover, topic), "the replica has moved")
+    leader.kill()
+    eventually(lambda: cluster.partitions(topic, mover)[0].leader in (mover.node_id, third.node_id), "another replica leads", timeout_s=90)
+    produce_all(cx.producer(), topic, [(None, b"after")])
+    equal([value for _, _, value in read_all(cx, topic, 1)], [b"before", b"after"])

@@ -8,7 +8,6 @@ use chronik_metadata_raft::index_at;
 use chronik_state::ids::{BrokerId, LogId, Offset, TopicId};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
 use chronik_state::metadata::fitness::LastCopies;
-use chronik_state::metadata::offline::ReplicaEvent;
 use chronik_state::metadata::record::Room;
 use chronik_state::metadata::{
     BrokerRegistration, ClusterStart, Decision, Image, LastRun, MetadataError, Partition, Restart, SupportedFeature,
@@ -175,7 +174,7 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
         return refuse(refusal(&error));
     }
     // Until the metadata knows them all, an election could choose a replica without a disk.
-    let has_failed_replicas = changes.iter().any(|change| change.event == ReplicaEvent::Fail);
+    let has_failed_replicas = changes.iter().any(|change| change.event.takes_offline());
     let done = if request.shuts_down && !broker.shutting_down {
         info!(node = id, "broker is shutting down: its leaderships move to other replicas");
         metadata.submit(&control.reactor, |controller| controller.shut_down_broker(id, epoch)).await

@@ -44,6 +44,9 @@ pub(crate) struct StoredReplica {
     /// The start of a last copy.
     #[prost(int64, tag = "5")]
     offset: i64,
+    /// The failure is a [`ReplicaEvent::Close`].
+    #[prost(bool, tag = "6")]
+    is_whole: bool,
 }
 
 impl StoredReplica {
@@ -60,9 +63,11 @@ impl StoredReplica {
     }
 
     pub(crate) fn of_change(change: ReplicaChange) -> Self {
+        let is_whole = change.event == ReplicaEvent::Close;
         StoredReplica {
             partition_epoch: change.partition_epoch,
-            event: change.event as u32,
+            event: if is_whole { ReplicaEvent::Fail } else { change.event } as u32,
+            is_whole,
             ..Self::of_log(change.log)
         }
     }
@@ -74,6 +79,7 @@ impl StoredReplica {
     pub(crate) fn change(&self) -> Option<ReplicaChange> {
         let events = [ReplicaEvent::Fail, ReplicaEvent::Release, ReplicaEvent::Return];
         let event = events.into_iter().find(|event| *event as u32 == self.event)?;
+        let event = if self.is_whole && event == ReplicaEvent::Fail { ReplicaEvent::Close } else { event };
         Some(ReplicaChange { log: self.log()?, partition_epoch: self.partition_epoch, event })
     }
 }
@@ -81,4 +87,19 @@ impl StoredReplica {
 /// Returns `None` unless the topic's ID has 16 bytes.
 pub(super) fn log_id(topic_id: &[u8], partition: i32) -> Option<LogId> {
     Some(LogId { topic: TopicId(topic_id.try_into().ok()?), partition })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_earlier_version_takes_a_closing_for_a_failure() {
+        let log = LogId { topic: TopicId([1; 16]), partition: 2 };
+        let closing = ReplicaChange { log, partition_epoch: 3, event: ReplicaEvent::Close };
+        let sent = StoredReplica::decode(&*StoredReplica::of_change(closing).encode_to_vec()).unwrap();
+        assert_eq!(sent.change(), Some(closing));
+        let unmarked = StoredReplica { is_whole: false, ..sent };
+        assert_eq!(unmarked.change(), Some(ReplicaChange { event: ReplicaEvent::Fail, ..closing }));
+    }
 }

@@ -79,7 +79,10 @@ impl Publisher {
 
     /// See [`ReplicaManager::set_switching`]. The caller holds the lock of the Raft member.
     pub(crate) fn set_switching(&self, id: LogId, is_switching: bool) -> Result<(), LoadError> {
-        self.replicas.set_switching(&self.metadata.image(), id, is_switching, &|id| self.coordinators.on_role(id))
+        self.replicas.set_switching(&self.metadata.image(), id, is_switching, &|id| self.coordinators.on_role(id))?;
+        // The partition lacks the replica, perhaps its leader, until the metadata has both requests.
+        self.metadata.hurry_heartbeat();
+        Ok(())
     }
 
     fn load_replicas(&self) -> Result<(), LoadError> {

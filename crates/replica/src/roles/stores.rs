@@ -7,7 +7,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_runtime::reactor::Reactor;
 use chronik_runtime::stores::{FIRST_STORE, Store, StoreIndex};
 use chronik_state::ids::LogId;
-use chronik_state::metadata::offline::{ReplicaChange, ReplicaEvent};
+use chronik_state::metadata::offline::ReplicaChange;
 use chronik_state::metadata::record::{Record, Room};
 use chronik_state::metadata::{Image, Partition};
 use chronik_state::stores::{HeldCopy, OnlineStore, may_return};
@@ -28,7 +28,7 @@ impl ReplicaManager {
     /// Returns the next requests for the metadata leader, failures first. Each stays until its partition changes.
     pub fn changes(&self) -> Vec<ReplicaChange> {
         let mut changes = Vec::from_iter(self.changes.lock().values().copied());
-        changes.sort_by_key(|change| change.event != ReplicaEvent::Fail);
+        changes.sort_by_key(|change| !change.event.takes_offline());
         changes.truncate(CHANGES_MAX);
         changes
     }

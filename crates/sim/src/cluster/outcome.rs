@@ -23,13 +23,15 @@ pub struct Plan {
     pub has_handovers: bool,
     /// Each node has three disks for its replicas, which fail one by one.
     pub has_stores: bool,
+    /// Nodes also close replicas for a moment, as for a move between their disks.
+    pub has_switches: bool,
 }
 
 impl Plan {
     /// Faults and membership changes.
-    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true, scales: false, mixes_commits: false, has_lanes: false, has_outages: false, has_handovers: false, has_stores: false };
+    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true, scales: false, mixes_commits: false, has_lanes: false, has_outages: false, has_handovers: false, has_stores: false, has_switches: false };
     /// Faults, with quorum commit.
-    pub const QUORUM: Plan = Plan { peaceful: false, changes_members: false, scales: false, mixes_commits: true, has_lanes: false, has_outages: false, has_handovers: false, has_stores: false };
+    pub const QUORUM: Plan = Plan { peaceful: false, changes_members: false, scales: false, mixes_commits: true, has_lanes: false, has_outages: false, has_handovers: false, has_stores: false, has_switches: false };
     /// One old or torn disk, and lasting faults of disks and links.
     pub const OUTAGES: Plan = Plan { peaceful: true, has_outages: true, ..Plan::QUORUM };
     /// Faults, also of single lanes.
@@ -38,6 +40,8 @@ impl Plan {
     pub const LANE_OUTAGES: Plan = Plan { has_lanes: true, ..Plan::OUTAGES };
     /// Disks that fail, hang, and return empty, old or swapped.
     pub const STORES: Plan = Plan { peaceful: true, has_stores: true, ..Plan::QUORUM };
+    /// The same, while replicas are closed for moves between disks.
+    pub const SWITCHES: Plan = Plan { has_switches: true, ..Plan::STORES };
     /// Planned handovers while followers lag.
     pub const HANDOVERS: Plan = Plan { peaceful: true, has_handovers: true, ..Plan::QUORUM };
     /// Faults and membership changes, with quorum commit.

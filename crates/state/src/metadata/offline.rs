@@ -7,6 +7,7 @@
 //!     └────────────────────┴─────────────────────────────────────────────────┘
 //! ```
 //! For its partition, the failure is a crash with a torn log: a disk that fails may have lost its last writes.
+//! *Close* takes a replica offline as a clean stop would, for its move to another disk. Its disk can still fail afterwards.
 
 use alloc::collections::BTreeMap;
 
@@ -31,6 +32,15 @@ pub enum ReplicaEvent {
     Fail = 1,
     Release = 2,
     Return = 3,
+    /// Travels as a failure with a mark, which versions up to 0.20.5 skip.
+    Close = 4,
+}
+
+impl ReplicaEvent {
+    /// Returns whether the replica has ended its role, and the metadata does not know that yet.
+    pub fn takes_offline(self) -> bool {
+        matches!(self, ReplicaEvent::Fail | ReplicaEvent::Close)
+    }
 }
 
 impl Image {
@@ -48,6 +58,12 @@ impl Partition {
     /// Returns whether an election would take this replica's log for evidence of the committed records.
     pub fn relies_on(&self, broker: BrokerId) -> bool {
         self.in_sync.contains(&broker) || self.is_candidate(broker) || self.is_voter(broker)
+    }
+
+    /// Returns whether an election would take a replica's log for whole beside other copies. A failure of its disk ends that.
+    pub(crate) fn trusts_end_of(&self, broker: BrokerId) -> bool {
+        let is_member = self.voters().is_some_and(|voters| voters.members.contains(&broker));
+        (is_member || self.eligible_leaders.contains(&broker)) && !self.is_only_on(broker)
     }
 
     /// Returns whether an offline replica has weight, and the partition can do without it.
@@ -83,10 +99,13 @@ impl Controller {
             let partition = self.image.partition(log.topic, log.partition).filter(is_meant)?;
             let mut edit = Edit::of(partition);
             match event {
-                ReplicaEvent::Fail if self.image.is_level_11() => edit.take_offline(id, is_active),
+                ReplicaEvent::Fail | ReplicaEvent::Close if self.image.is_level_11() => {
+                    let is_whole = event == ReplicaEvent::Close && upheld(Rule::ClosedReplicasStayWhole);
+                    edit.take_offline(id, is_whole, is_active);
+                }
                 ReplicaEvent::Release if partition.can_release(id) => edit.release(id),
                 ReplicaEvent::Return => edit.bring_online(id, is_active),
-                ReplicaEvent::Fail | ReplicaEvent::Release => {}
+                ReplicaEvent::Fail | ReplicaEvent::Close | ReplicaEvent::Release => {}
             }
             Some((log, edit.into_record(log)?))
         };

@@ -1,12 +1,12 @@
 //! Decides when a replica changes to another store of its node (KIP-113, ADR 0105).
 //!
 //! ```text
-//!             the copy has caught up,          the metadata has the failure,
+//!             the copy has caught up,          the metadata has the closing,
 //!             and the partition can spare it   and the old log is synced
 //!   copying ─────────────────────────▶ closed ─────────────────────────▶ the rest is copied, and the ledger
 //!   (open)                            (a leader has drained)             switches; then the replica returns
 //! ```
-//! For its partition, the switch is a short failure of the replica's disk. A move that fails returns with the old log.
+//! For its partition, the switch is a short, clean stop of the replica. A move that fails returns with the old log.
 
 use alloc::vec::Vec;
 
@@ -46,7 +46,7 @@ fn is_open(partition: &Partition, own: BrokerId) -> bool {
 
 /// Returns whether a closed replica may open again, in either store.
 ///
-/// A leader that was closed has forgotten its proposals, so it needs the new leader epoch that its failure begins.
+/// A leader that was closed has forgotten its proposals, so it needs the new leader epoch that its closing begins.
 pub fn may_reopen(partition: &Partition, own: BrokerId) -> bool {
     partition.offline.contains(&own) && partition.leader != own || !upheld(Rule::SwitchesAwaitTheFailure)
 }

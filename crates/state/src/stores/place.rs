@@ -95,11 +95,16 @@ impl Ledger {
 
     /// Returns the step for a replica, after [`Ledger::place`].
     pub fn step(&self, log: LogId, partition: &Partition, own: BrokerId, online: &[OnlineStore]) -> Step {
-        if self.is_switching(log) {
-            return Step::of(log, partition, own, None, false);
+        let store = self.store_of(log, online);
+        match (self.is_switching(log), store) {
+            (true, Some(_)) if partition.leader != own && partition.offline.contains(&own) => Step::Closed(None),
+            (true, Some(_)) => Step::closed(log, partition, Some(ReplicaEvent::Close)),
+            (true, None) => Step::of(log, partition, own, None, false),
+            (false, _) => {
+                let has_target = online.iter().any(|store| store.takes_replicas) && !self.is_awaited(log);
+                Step::of(log, partition, own, store, has_target)
+            }
         }
-        let has_target = online.iter().any(|store| store.takes_replicas) && !self.is_awaited(log);
-        Step::of(log, partition, own, self.store_of(log, online), has_target)
     }
 
     /// Returns whether a store keeps its old copy of a replica that is being rebuilt in another one. That copy may be
@@ -132,14 +137,19 @@ impl Step {
     /// A replica stays closed while its node sees it as offline. The node's image may be behind, and a replica that had
     /// rejoined meanwhile would be started empty when its new store fails too.
     pub fn of(log: LogId, partition: &Partition, own: BrokerId, store: Option<u8>, has_target: bool) -> Step {
+        let was_closed = partition.trusts_end_of(own) && upheld(Rule::ClosedReplicasStillFail);
         let event = match (partition.offline.contains(&own), store) {
             (false, Some(index)) => return Step::Open(index),
             (true, Some(_)) => Some(ReplicaEvent::Return),
-            (true, None) if partition.leader != own => {
+            (true, None) if partition.leader != own && !was_closed => {
                 (has_target && partition.can_release(own)).then_some(ReplicaEvent::Release)
             }
             (_, None) => Some(ReplicaEvent::Fail),
         };
+        Step::closed(log, partition, event)
+    }
+
+    fn closed(log: LogId, partition: &Partition, event: Option<ReplicaEvent>) -> Step {
         Step::Closed(event.map(|event| ReplicaChange { log, partition_epoch: partition.partition_epoch, event }))
     }
 }

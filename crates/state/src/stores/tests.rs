@@ -315,7 +315,7 @@ fn a_cordoned_store_gets_a_replica_only_if_no_other_store_can() {
 }
 
 #[test]
-fn a_switching_replica_fails_and_is_neither_released_nor_rebuilt_until_it_returns() {
+fn a_switching_replica_is_closed_and_is_neither_released_nor_rebuilt_until_it_returns() {
     let (mut controller, online) = (cluster(&[1, 2], 13), [1, 2].map(store));
     let mut ledger = Ledger { replicas: [(LOG, [1; 16])].into(), switching: Some(LOG), ..Ledger::default() };
     let event = |step: Step| match step {
@@ -323,12 +323,12 @@ fn a_switching_replica_fails_and_is_neither_released_nor_rebuilt_until_it_return
         Step::Closed(change) => change.map(|change| change.event),
     };
     let step = || ledger.step(LOG, partition(&controller), 1, &online);
-    assert_eq!(event(step()), Some(ReplicaEvent::Fail));
+    assert_eq!(event(step()), Some(ReplicaEvent::Close));
     assert_eq!(without(Rule::SwitchingReplicasStayClosed, step), Step::Open(1));
     assert!(!may_reopen(partition(&controller), 1));
     assert!(without(Rule::SwitchesAwaitTheFailure, || may_reopen(partition(&controller), 1)));
 
-    change(&mut controller, 1, ReplicaEvent::Fail);
+    change(&mut controller, 1, ReplicaEvent::Close);
     assert!(may_reopen(partition(&controller), 1));
     assert!(!ledger.place(controller.image(), 1, &[LOG], &online));
     assert_eq!(event(ledger.step(LOG, partition(&controller), 1, &online)), None);
@@ -339,6 +339,41 @@ fn a_switching_replica_fails_and_is_neither_released_nor_rebuilt_until_it_return
     assert_eq!(event(ledger.step(LOG, partition(&controller), 1, &online)), Some(ReplicaEvent::Return));
     change(&mut controller, 1, ReplicaEvent::Return);
     assert_eq!(ledger.step(LOG, partition(&controller), 1, &online), Step::Open(2));
+}
+
+/// Node 1 has closed its replica for a switch, after node 3 and before node 2 have lost their disks.
+fn closed_beside_a_failure() -> Controller {
+    let mut controller = cluster(&[1, 2, 3], 13);
+    change(&mut controller, 3, ReplicaEvent::Fail);
+    change(&mut controller, 1, ReplicaEvent::Close);
+    change(&mut controller, 2, ReplicaEvent::Fail);
+    controller
+}
+
+#[test]
+fn a_closed_replica_leads_at_its_return_after_the_others_have_failed() {
+    let leader_after_return = || {
+        let mut controller = closed_beside_a_failure();
+        assert_eq!(partition(&controller).leader, NO_LEADER);
+        change(&mut controller, 1, ReplicaEvent::Return);
+        partition(&controller).leader
+    };
+    assert_eq!(leader_after_return(), 1);
+    assert_eq!(without(Rule::ClosedReplicasStayWhole, leader_after_return), NO_LEADER);
+}
+
+#[test]
+fn a_closed_replica_reports_the_failure_of_its_disk_once() {
+    for switching in [Some(LOG), None] {
+        let mut controller = closed_beside_a_failure();
+        let ledger = Ledger { replicas: [(LOG, [1; 16])].into(), switching, ..Ledger::default() };
+        let step = |controller: &Controller| ledger.step(LOG, partition(controller), 1, &[store(2)]);
+        assert!(matches!(step(&controller), Step::Closed(Some(change)) if change.event == ReplicaEvent::Fail));
+        assert_eq!(without(Rule::ClosedReplicasStillFail, || step(&controller)), Step::Closed(None));
+        change(&mut controller, 1, ReplicaEvent::Fail);
+        assert_eq!(step(&controller), Step::Closed(None));
+        assert!(partition(&controller).eligible_leaders.is_empty() && partition(&controller).crashed.contains(&1));
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod clones;
 mod faults;
 mod mount;
+mod switches;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,6 +53,8 @@ pub(super) struct Stores {
     changes: Vec<ReplicaChange>,
     /// How far the last commit of each store has come.
     durable: BTreeMap<u8, Lsn>,
+    /// The replica that is closed for a switch, and its store.
+    switching: Option<(LogId, u8)>,
 }
 
 impl Bay {
@@ -154,8 +157,8 @@ impl World {
             node.bays[bay].old_copy = Some(copies[bay].clone()).filter(|copy| !faults::is_accepted(copy));
         }
         let watches = vec![DiskWatch::new(SESSION_MS, TICK_MS, self.now_ms); PATHS.len()];
-        let (failed, stalled, of, changes, durable) = Default::default();
-        running.stores = Some(Stores { directories, failed, stalled, watches, of, changes, durable });
+        let (failed, stalled, of, changes, durable, switching) = Default::default();
+        running.stores = Some(Stores { directories, failed, stalled, watches, of, changes, durable, switching });
         Ok(())
     }
 
@@ -233,6 +236,9 @@ impl World {
             is_well && !stalls
         });
         self.follow_stalls(id);
+        if self.has_switches {
+            self.follow_switch(id);
+        }
         let node = &self.nodes[&id];
         if let Some(Running { stores: Some(stores), broker_epoch: Some(epoch), .. }) = &node.running
             && !stores.changes.is_empty()

@@ -4,14 +4,21 @@ use super::Edit;
 use crate::ids::BrokerId;
 
 impl Edit<'_> {
-    pub(in crate::metadata) fn take_offline(&mut self, broker: BrokerId, may_lead: impl Fn(BrokerId) -> bool) {
+    /// `is_whole`: the disk works, so the log has all that the replica has confirmed.
+    pub(in crate::metadata) fn take_offline(
+        &mut self,
+        broker: BrokerId,
+        is_whole: bool,
+        may_lead: impl Fn(BrokerId) -> bool,
+    ) {
         let before = self.before;
         self.after.offline =
             before.replicas.iter().copied().filter(|id| *id == broker || before.offline.contains(id)).collect();
-        if before.replicas.len() > 1 {
+        // No failure would follow for a sole copy, so the replicas that a move adds are compared with it in any case.
+        if before.replicas.len() > 1 && (!is_whole || before.is_only_on(broker)) {
             self.note_crash(broker);
         }
-        self.restart(broker, before.is_only_on(broker), may_lead);
+        self.restart(broker, is_whole || before.is_only_on(broker), may_lead);
         // The broker epoch stays, so only a new leader epoch ends the confirmations of the lost log.
         self.anew = true;
     }

@@ -22,6 +22,9 @@ impl World {
     pub(in crate::cluster::world) fn run_store_faults(&mut self) -> Result<(), String> {
         self.run_until_in_sync()?;
         self.mix_disks_of_clones()?;
+        if self.has_switches {
+            self.lose_a_node_beside_a_switch()?;
+        }
         self.peaceful = false;
         match self.random.below(10) {
             0..4 => self.destroy_disk()?,
