@@ -50,19 +50,19 @@ def the_backups_before_a_late_compaction_stay_until_the_first_is_deleted(cx):
     commands.run(cx, "topic", "set", job.topic, *(f"{name}={value}" for name, value in SEGMENTS.items()))
     job.await_compaction_of(10)
     compacted, newest = job.create(), job.create()
-    equal(job.rotate(), [older, first_after, compacted])
+    equal(job.rotate(), [older, first_after])
     remarks = job.backups.run("delete", "--keep", 1, "--yes").error
     assert f"backup {last} stays, because" in remarks and f"backup {whole} stays with" in remarks, remarks
-    assert "no other backup" in job.backups.run("delete", whole, "--dry-run").error
+    assert "may have the last copy" in job.backups.run("delete", whole, "--dry-run").error
     commands.run(cx, "topic", "delete", job.topic, "--yes")
     job.create()
     equal([job.rotate(), job.rotate()], [[newest], []], "the proof outlasts the topic")
     job.backups("delete", last, "--yes")
-    equal(job.rotate(), [whole])
+    equal(job.rotate(), [whole, compacted])
 
 
 @case(CLEANER, **OWN)
-def a_compaction_between_two_backups_counts_until_retention_has_passed_it(cx):
+def a_compaction_between_two_backups_counts_also_after_a_purge(cx):
     # Compaction makes such batches larger.
     job = Rotation(cx, SEGMENTS, compression_type="lz4", compression_level=12, linger_ms=100)
     job.write([*range(1000), 500])
@@ -75,7 +75,9 @@ def a_compaction_between_two_backups_counts_until_retention_has_passed_it(cx):
     equal(job.rotate(), [])
     delete_before(cx, job.topic, 1001)
     job.create()
-    equal([job.rotate(), job.rotate()], [[compacted], [whole]])
+    equal([job.rotate(), job.rotate()], [[], []])
+    job.backups("delete", whole, "--yes")
+    equal(job.rotate(), [compacted])
 
 
 @case(**OWN)
@@ -136,8 +138,25 @@ def each_partition_keeps_its_last_whole_backup(cx):
 
     create()
     commands.run(cx, "topic", "set", topic, "cleanup.policy=delete")
-    _, needless, _, later, _ = create(), create(0), create(), create(1), create()
+    _, _, needless, _, _, later, _ = create(), create(0), create(), create(), create(1), create(), create()
     equal([backups("delete", "--keep", 1, "--yes")["backups"] for _ in range(2)], [[needless, later], []])
+
+
+@case(**OWN)
+def the_rotation_names_each_changed_topic_unless_it_never_had_a_record(cx):
+    job, other, empty = Rotation(cx, {}), cx.topic(), cx.topic()
+    job.write(range(10))
+    produce_all(job.producer, other, [(b"key", b"value")])
+    job.create()
+    for topic in job.topic, empty:
+        commands.run(cx, "topic", "set", topic, "cleanup.policy=compact")
+    second = job.create()
+    commands.run(cx, "topic", "delete", job.topic, "--yes")
+    commands.run(cx, "topic", "set", other, "cleanup.policy=compact")
+    job.create()
+    remarks = job.backups.run("delete", "--keep", 1, "--dry-run").error
+    equal([topic in remarks for topic in (job.topic, other, empty)], [True, True, False], remarks)
+    assert f"backup delete {second}" not in remarks, remarks
 
 
 @case(**OWN)

@@ -9,6 +9,7 @@ use chronik_tier::backup::{BackupError, Chunk, Partition, Repository, Topic};
 use chronik_units::text::{harmless, listed};
 
 use super::compaction::has_fewer_records;
+use super::policies;
 use super::stored_chunks::StoredChunks;
 use crate::divergence::{Damaged, diverged, ends_of};
 use crate::error::Error;
@@ -17,15 +18,14 @@ use crate::progress::Observer;
 /// A topic of a deleted backup, and for each partition the offsets that no kept backup is known to have.
 struct LastCopy {
     backup_id: String,
-    /// The topic is compacted, and was so in the kept backup before this one. So it is meant to lose records.
-    expects_compaction: bool,
     topic: Topic,
     offsets: Vec<Vec<Range<i64>>>,
 }
 
 /// Names the records that only the `deleted` ones among `all` backups have. No failure of this stops their deletion.
 pub(super) async fn warn_of_last(repository: &Repository, all: &[String], deleted: &[String], observer: &dyn Observer) {
-    if let Err(error) = Box::pin(compare_all(repository, all, deleted, observer)).await {
+    let compared = Box::pin(compare_all(repository, all, deleted, observer)).await;
+    if let Err(error) = compared.and(Box::pin(policies::warn_of(repository, deleted, observer)).await) {
         observer.remark(&harmless(&format!(
             "warning: the command cannot tell whether other backups have these records: {error}"
         )));
@@ -48,10 +48,8 @@ async fn compare_all(
         }
     }
     copies.retain(|copy| copy.first().is_some());
-    let kept_ids = Vec::from_iter(all.iter().rev().filter(|id| !deleted.contains(id)));
-    find_new_policies(repository, &kept_ids, &mut copies).await?;
     let mut origins = BTreeSet::new();
-    for id in kept_ids {
+    for id in all.iter().rev().filter(|id| !deleted.contains(id)) {
         if copies.is_empty() {
             break;
         }
@@ -77,28 +75,6 @@ async fn compare_all(
             offsets.start,
             offsets.end - 1
         )));
-    }
-    Ok(())
-}
-
-/// Finds the `copies` whose compaction began after the last kept backup before them. `kept_ids` has the newest first.
-async fn find_new_policies(
-    repository: &Repository,
-    kept_ids: &[&String],
-    copies: &mut [LastCopy],
-) -> Result<(), Error> {
-    let mut unknown = Vec::from_iter(copies.iter_mut().filter(|copy| copy.expects_compaction));
-    for &id in kept_ids {
-        if unknown.iter().any(|copy| *id < copy.backup_id) {
-            let policies = BTreeMap::from_iter(
-                topics(repository, id).await?.into_iter().map(|it| (it.id.clone(), it.is_compacted())),
-            );
-            unknown.retain_mut(|copy| {
-                let earlier = policies.get(&copy.topic.id).filter(|_| *id < copy.backup_id);
-                copy.expects_compaction = earlier != Some(&false);
-                earlier.is_none()
-            });
-        }
     }
     Ok(())
 }
@@ -131,7 +107,6 @@ impl LastCopy {
         };
         LastCopy {
             backup_id: backup_id.to_owned(),
-            expects_compaction: topic.is_compacted(),
             offsets: topic.partitions.iter().map(|it| Vec::from_iter(with_records(it))).collect(),
             topic,
         }
@@ -162,8 +137,8 @@ impl LastCopy {
             if rest == *offsets || !chunks.is_whole_by(&kept.id, (index, partition), replaces).await? {
                 continue;
             }
-            // An earlier backup has lost no records by compaction.
-            let may_lack_records = *kept_id > *self.backup_id && !self.expects_compaction;
+            // A compacted topic is meant to lose records, and an earlier backup has more of them.
+            let may_lack_records = *kept_id > *self.backup_id && !self.topic.is_compacted();
             if !may_lack_records
                 || has_fewer_records((kept, &self.topic), index as usize, repository).await? == Some(false)
             {

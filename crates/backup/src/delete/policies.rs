@@ -1,7 +1,8 @@
 //! Keeps the backups from before a change of `cleanup.policy`, which may be a mistake.
 //!
 //! The last backup under the old policy stays. The cleanup may begin only later, so for each partition the last one that has all
-//! records of its successor stays too. Such a backup also proves the change, once the topic is deleted.
+//! records of its successor stays too. So does the one that shows a cleanup, because later ones may no longer have those offsets.
+//! The last backup of a topic also proves the change, once the topic is deleted.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +13,7 @@ use chronik_units::text::{harmless, listed};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::compaction::has_fewer_records;
+use crate::catalogue::Catalogue;
 use crate::chain::is_damage;
 use crate::divergence::{Damaged, PARALLEL_CHUNKS, diverged, ends_of};
 use crate::error::Error;
@@ -62,35 +64,59 @@ pub(super) async fn spare_changed(
     expired: &mut BTreeSet<usize>,
     observer: &dyn Observer,
 ) -> Result<BTreeSet<usize>, Error> {
+    let reasons = find_reasons(repository, summaries, expired).await?;
+    let followers =
+        BTreeSet::from_iter(reasons.keys().filter(|(index, it)| *index != it.index).map(|(index, _)| *index));
+    for ((index, change), names) in reasons.iter().filter(|((index, _), _)| expired.contains(index)) {
+        let (id, first, cleanup) = (&summaries[*index].id, &summaries[change.index].id, change.cleanup.of(names));
+        observer.remark(&harmless(&if *index == change.index {
+            // That advice would ignore the earlier change for which the backup stays too.
+            let advice = format!(". If that `cleanup.policy` is intended, run `backup delete {id}`");
+            format!(
+                "warning: backup {id} stays, because it is the last from before {cleanup}, and may have records that the later \
+                 ones lack{}",
+                if followers.contains(index) { "" } else { &advice }
+            )
+        } else {
+            format!(
+                "note: backup {id} stays with backup {first}, because it may have further records from before {cleanup}, or \
+                 shows their loss. Restore it with `--set cleanup.policy={}`",
+                change.cleanup.policy_without()
+            )
+        }));
+    }
+    let needed = BTreeSet::from_iter(reasons.keys().map(|(index, _)| *index));
+    expired.retain(|index| !needed.contains(index));
+    Ok(needed)
+}
+
+/// Names the changes for which the rotation would keep the backups that an operator deletes.
+pub(super) async fn warn_of(repository: &Repository, ids: &[String], observer: &dyn Observer) -> Result<(), Error> {
+    let summaries = Catalogue::load(repository).await?.summaries;
+    let deleted = BTreeSet::from_iter((0..summaries.len()).filter(|index| ids.contains(&summaries[*index].id)));
+    for ((index, change), names) in find_reasons(repository, &summaries, &deleted).await? {
+        if deleted.contains(&index) {
+            observer.remark(&harmless(&format!(
+                "warning: backup {} may have the last copy of records from before {}, or show their loss",
+                summaries[index].id,
+                change.cleanup.of(&names)
+            )));
+        }
+    }
+    Ok(())
+}
+
+async fn find_reasons(
+    repository: &Repository,
+    summaries: &[Summary],
+    expired: &BTreeSet<usize>,
+) -> Result<Reasons, Error> {
     let mut reasons = Reasons::new();
     for job in BTreeSet::from_iter(expired.iter().map(|index| summaries[*index].series().job)) {
         let members = Vec::from_iter((0..summaries.len()).filter(|index| summaries[*index].series().job == job));
         reasons.append(&mut Box::pin(find_changes(repository, summaries, &members, expired)).await?);
     }
-    let needed = BTreeSet::from_iter(reasons.keys().map(|(index, _)| *index));
-    // The advice to delete a backup would ignore the earlier change for which it stays too.
-    let followers =
-        BTreeSet::from_iter(reasons.keys().filter(|(index, it)| *index != it.index).map(|(index, _)| *index));
-    reasons
-        .retain(|(index, change), _| expired.contains(index) && (*index != change.index || !followers.contains(index)));
-    for ((index, change), names) in reasons {
-        expired.remove(&index);
-        let (id, first) = (&summaries[index].id, &summaries[change.index].id);
-        let topics = listed("topic", &Vec::from_iter(names.iter().map(String::as_str)));
-        let cleanup = match change.cleanup {
-            Cleanup::Compaction => format!("the compaction of {topics}"),
-            Cleanup::Retention => format!("the retention of the compacted {topics}"),
-        };
-        observer.remark(&harmless(&if index == change.index {
-            format!(
-                "warning: backup {id} stays, because it is the last from before {cleanup}, and may have records that the later \
-                 ones lack. If that `cleanup.policy` is intended, run `backup delete {id}`"
-            )
-        } else {
-            format!("note: backup {id} stays with backup {first}, because it may have further records from before {cleanup}")
-        }));
-    }
-    Ok(needed)
+    Ok(reasons)
 }
 
 /// `members` are the backups of one job, oldest first.
@@ -120,14 +146,20 @@ async fn find_changes(
                     let is_open = |done: &BTreeSet<usize>| cleaned.keys().any(|partition| !done.contains(partition));
                     if let Some((change, done)) = pending.get_mut(&cleanup).filter(|(_, done)| is_open(done)) {
                         note(before.index, *change, &topic);
+                        note(index, *change, &topic);
                         done.extend(
                             cleaned.iter().filter_map(|(partition, is_certain)| is_certain.then_some(partition)),
                         );
                     }
-                    let may_begin = !cleaned.is_empty() || cleanup.applies_to(&topic) == Some(true);
+                    let has_had_records = topic.partitions.iter().any(|partition| partition.end_offset > 0);
+                    let may_begin =
+                        !cleaned.is_empty() || (cleanup.applies_to(&topic) == Some(true) && has_had_records);
                     if may_begin && cleanup.applies_to(&before.topic) == Some(false) {
                         let change = Change { index: before.index, cleanup };
                         note(before.index, change, &topic);
+                        if !cleaned.is_empty() {
+                            note(index, change, &topic);
+                        }
                         pending.insert(cleanup, (change, BTreeSet::new()));
                     }
                 }
@@ -205,6 +237,18 @@ impl Doubt<'_> {
 
 impl Cleanup {
     const ALL: [Cleanup; 2] = [Cleanup::Compaction, Cleanup::Retention];
+
+    fn of(self, names: &BTreeSet<String>) -> String {
+        let topics = listed("topic", &Vec::from_iter(names.iter().map(String::as_str)));
+        match self {
+            Cleanup::Compaction => format!("the compaction of {topics}"),
+            Cleanup::Retention => format!("the retention of the compacted {topics}"),
+        }
+    }
+
+    fn policy_without(self) -> &'static str {
+        if self == Cleanup::Compaction { "delete" } else { "compact" }
+    }
 
     /// Returns `None` for the backup of an early version, which has no policy.
     fn applies_to(self, topic: &Topic) -> Option<bool> {
