@@ -13,6 +13,9 @@ pub(crate) const ADDED_OPERATION: &str = "__op";
 /// Debezium 3 gives each record headers with this prefix, whichever converter writes it.
 const HEADER_PREFIX: &[u8] = b"__debezium.context.";
 const CONNECTOR_HEADER: &[u8] = b"__debezium.context.connectorName";
+/// The outbox router gives each event this header.
+const EVENT_ID_HEADER: &[u8] = b"id";
+const DOCUMENT_ID: &str = "_id";
 /// The record that creates a row under its changed primary key has this header.
 const OLD_KEY_HEADER: &[u8] = b"__debezium.oldkey";
 /// Debezium names the schema of a row `PREFIX.SCHEMA.TABLE.Value`.
@@ -41,15 +44,22 @@ pub(crate) fn has_header(record: &Record<'_>) -> bool {
     record.headers.iter().any(|(key, _)| key.starts_with(HEADER_PREFIX))
 }
 
-/// Returns whether a record is a document of MongoDB, which may lack any field of the one before it.
+/// Returns whether a record is a document of MongoDB or an event of an outbox. Either may lack any field of the one before it.
 pub(crate) fn is_document(record: &Record<'_>) -> bool {
-    header(record, CONNECTOR_HEADER) == Some(b"mongodb")
+    header(record, CONNECTOR_HEADER).is_some_and(|name| name == b"mongodb" || header(record, EVENT_ID_HEADER).is_some())
 }
 
-/// Returns whether JSON without a schema is a row or a change event.
+/// The same by the type of a value.
+pub(crate) fn is_document_type(tree: &Type) -> bool {
+    has_struct(tree, &|value| value.position(DOCUMENT_ID).is_some())
+}
+
+/// Returns whether JSON is a row or a change event, whatever its schema declares. Most other JSON is not parsed.
 pub(crate) fn is_json(json: &str) -> bool {
-    let found = payload(json);
-    found.contains_key(DELETED) || operation_in(&found).is_some()
+    (json.contains("\"__") || json.contains("\"before\"")) && {
+        let found = payload(json);
+        !found.contains_key(DOCUMENT_ID) && (found.contains_key(DELETED) || operation_in(&found).is_some())
+    }
 }
 
 /// Returns the letter of the operation by the headers of a record, or else by its `json`.

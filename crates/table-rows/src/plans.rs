@@ -34,7 +34,7 @@ pub(crate) struct Plans {
     pub(crate) has_new_columns: bool,
     /// The configs, a schema or a record have shown that Debezium writes the values.
     pub(crate) has_met_debezium: bool,
-    /// They come from a database without columns.
+    /// They are documents or events, and have no fixed columns.
     pub(crate) has_documents: bool,
     unwraps_debezium: bool,
     arranges_columns: bool,
@@ -380,6 +380,7 @@ impl Plans {
         };
         self.has_met_debezium |= debezium::is_value(&tree)
             || matches!(&encoding, Encoding::Registered { schema, .. } if debezium::has_title_of_row(schema));
+        self.has_documents |= debezium::is_document_type(&tree);
         let source = Source {
             tree: &tree,
             schema_id,
@@ -448,7 +449,7 @@ impl Plans {
         }
     }
 
-    fn has_database_columns(&self) -> bool {
+    pub(crate) fn has_database_columns(&self) -> bool {
         self.unwraps_debezium || (self.has_met_debezium && !self.has_documents)
     }
 

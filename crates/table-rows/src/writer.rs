@@ -48,8 +48,6 @@ pub struct RowWriter {
     unchanged: Vec<Unchanged>,
     is_creation: bool,
     marks_deletion: bool,
-    /// The first value without a schema shows whether Debezium writes them.
-    has_examined_text: bool,
     /// See [`Shredder::flaw`].
     flaw: Option<&'static str>,
 }
@@ -75,7 +73,6 @@ impl RowWriter {
             unchanged: Vec::new(),
             is_creation: false,
             marks_deletion: false,
-            has_examined_text: false,
             flaw: None,
         }
     }
@@ -137,9 +134,9 @@ impl RowWriter {
         self.marks_deletion
     }
 
-    /// Returns whether a schema, a header or a value has shown that Debezium writes the records, or the table unwraps them.
-    pub fn has_met_debezium(&self) -> bool {
-        self.plans.has_met_debezium
+    /// Returns whether the records have shown that Debezium reads them from a table of a database, or the table unwraps them.
+    pub fn has_database_columns(&self) -> bool {
+        self.plans.has_database_columns()
     }
 
     /// Returns the number of rows in the open file.
@@ -190,14 +187,14 @@ impl RowWriter {
         }
         let keeps_raw = shredder.is_lossy() || plan.needs_raw(value, text);
         self.flaw = shredder.flaw(text.starts_with(b"{") && text.ends_with(b"}"));
+        if self.options.is_upsert && !self.plans.has_met_debezium && (plan.is_text() || keeps_raw) {
+            self.plans.has_met_debezium = str::from_utf8(text).is_ok_and(debezium::is_json);
+        }
         self.plans.note_undeclared(&plan, &shredder.undeclared);
         self.plans.mapping.numbers.add(&shredder.numbers, lookup.schema_id.unwrap_or(0));
         self.is_creation = shredder.is_creation();
         self.marks_deletion = shredder.marks_deletion();
         self.unchanged = shredder.into_unchanged()?;
-        if plan.is_text() && self.options.is_upsert && !std::mem::replace(&mut self.has_examined_text, true) {
-            self.plans.has_met_debezium |= str::from_utf8(text).is_ok_and(debezium::is_json);
-        }
         if !self.unchanged.is_empty() {
             let undeclared = str::from_utf8(text).ok().filter(|_| plan.is_text() || keeps_raw);
             self.marks_deletion |= undeclared.is_some_and(marks_deletion);

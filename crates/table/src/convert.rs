@@ -326,7 +326,7 @@ impl Converter {
                 Pushed::Unavailable => return Err(Trouble::Wait(std::mem::take(&mut self.registry.failure))),
             }
         };
-        if self.rows.has_met_debezium() && self.progress.note_debezium() {
+        if self.rows.has_database_columns() && self.progress.note_debezium() {
             self.check_key(record)?;
         }
         if let Some(has_json) = self.registry.has_json_subject.take() {

@@ -32,6 +32,8 @@ def a_renamed_key_column_stops_the_table(cx):
         ('{"v":"a"}', HEADERS, True),
         ('{"before":null,"after":{"v":"a"},"source":{},"op":"c"}', None, True),
         ('{"v":"a"}', None, False),
+        ('{"v":"a"}', dict.fromkeys(HEADERS, "mongodb"), False),
+        (flat("Order", _id="a", __deleted="false"), None, False),
         (flat("Order", v="a"), None, False),
     ]:
         topic = cx.topic(1, UPSERT)
@@ -47,7 +49,8 @@ def a_renamed_key_column_stops_the_table(cx):
 
 @case(**OWN)
 def a_renamed_column_is_reported(cx):
-    for name, headers, is_reported in (ROW, None, True), ("Order", None, False), ("Order", dict.fromkeys(HEADERS, "mongodb"), False):
+    document, outbox = dict.fromkeys(HEADERS, "mongodb"), HEADERS | {"id": "7"}
+    for name, headers, is_reported in (ROW, None, True), ("Order", None, False), ("Order", document, False), ("Order", outbox, False):
         topic = cx.topic(1, UPSERT)
         send(cx, topic, [("1", flat(name, mail="a")), ("2", flat(name, mail="b", city="c"))], headers=headers)
         equal(until(cx.broker, topic, rows=2)["reason"], None)
@@ -140,3 +143,14 @@ def a_header_can_show_that_a_record_creates_its_row(cx):
         send(cx, topic, [("1", flat(ROW, body="of a removed row"))])
         send(cx, topic, [("1", flat(ROW, body=PLACEHOLDER))], headers=headers)
         until(cx.broker, topic, rows=1, bad_rows=1)
+
+
+@case(**OWN)
+def any_record_can_show_its_producer(cx):
+    for has_schema in False, True:
+        topic = cx.topic(1, UPSERT)
+        if has_schema:
+            Registry(cx.broker).register(f"{topic}-value", json.dumps(json_schema("v")), schemaType="JSON")
+        marked = '{"v":"a","__deleted":"false"}'
+        send(cx, topic, [('{"id":1}', '{"v":"a"}'), ('{"id":2}', marked), ('{"no":2}', marked)])
+        assert "other columns" in until(cx.broker, topic, state="stopped")["reason"]
