@@ -7,7 +7,7 @@ pub(crate) mod sasl;
 pub(crate) mod team_producers;
 pub(crate) mod throttle;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -15,6 +15,7 @@ use std::rc::Rc;
 use chronik_runtime::metrics::Outcome;
 use chronik_state::access::Principal;
 use chronik_state::access::acl::AclSettings;
+use chronik_state::partition::producers::Refusals;
 use chronik_wire::ErrorCode;
 use tokio::sync::Notify;
 use tokio::time::Sleep;
@@ -42,6 +43,7 @@ pub struct ConnectionContext {
     pub(crate) forwarder_acl: Option<Box<AclSettings>>,
     pub(crate) last_grant: LastGrant,
     pub(crate) team_producers: TeamProducers,
+    pub(crate) refused_batches: RefCell<Refusals<ErrorCode>>,
     /// Present on a listener with SASL.
     pub(crate) sasl: Option<Box<Sasl>>,
     /// The name and version of the client's software, separated by a space. Empty until ApiVersions tells them.
@@ -88,6 +90,7 @@ impl ConnectionContext {
             forwarder_acl: None,
             last_grant: LastGrant::default(),
             team_producers: TeamProducers::default(),
+            refused_batches: RefCell::default(),
             sasl: None,
             software: Box::default(),
             gone: Rc::default(),

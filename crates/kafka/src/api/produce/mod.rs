@@ -14,6 +14,7 @@
 
 mod clients;
 pub(crate) mod committing;
+mod refused;
 mod schemas;
 mod stalled;
 mod verify;
@@ -439,6 +440,7 @@ impl Work<'_> {
                     response.log_start_offset = log_start_offset;
                 }
                 Err(NotTaken { failure, record_errors, .. }) => {
+                    let failure = refused::settle(self.connection, log, partition.records, failure);
                     response.error = failure.code;
                     response.error_message = failure.message.map(String::into_boxed_str);
                     response.record_errors = record_errors;
