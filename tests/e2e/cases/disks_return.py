@@ -474,3 +474,19 @@ def the_check_knows_an_outdated_copy_of_wal_dir(cx):
     assert "would not start" not in check(new)
     node.start().stop()
     assert f"would not start: {old} is older than" in check(old)
+
+
+@case(**OWN)
+def a_further_directory_in_the_place_of_data_dir_is_not_called_new(cx):
+    node = cx.new_broker("node")
+    _, second = give(node, "data", "second")
+    check = ["config", "check", "--config", node.directory / "chronik.toml", "--data-dir"]
+    node.start()
+    give(node, "new")
+    node.prepare()
+    eventually(lambda: "begins anew" in commands.run(cx, *check, node.directory / "new", bootstrap=False).error, "the node notes its directory")
+    node.stop()
+    give(node, "second")
+    node.prepare()
+    said = commands.run(cx, *check, second, bootstrap=False).error
+    assert "would not start" in said and "begins anew" not in said, said

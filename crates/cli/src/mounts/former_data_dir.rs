@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use chronik_config::{Code, Problem};
 use chronik_log::Identity;
+use chronik_log::directories::has_label;
 use chronik_log::disk::RealDisk;
 use chronik_state::ids::BrokerId;
 
@@ -19,6 +20,7 @@ const NOTED_MAX: usize = 8;
 pub(super) struct Setup {
     pub(super) file: PathBuf,
     pub(super) data_dir: PathBuf,
+    pub(super) data_dirs: Vec<PathBuf>,
     /// Several nodes with IDs of their own may share a file.
     pub(super) chosen_id: Option<BrokerId>,
     pub(super) notes: Notes,
@@ -59,6 +61,10 @@ impl Setup {
                 .why(format!(
                     "the last start with {file} has used that directory, and its later records may be missing here"
                 ))
+            }
+            // The start is refused, and says why.
+            None if self.data_dirs.iter().chain([&self.data_dir]).any(|path| has_label(&RealDisk, path)) => {
+                return None;
             }
             None => {
                 let others = noted.iter().filter(|path| self.node_in(path).is_some());

@@ -85,6 +85,7 @@ impl Mounts {
         let setup = file.map(|file| Setup {
             file: absolute(file),
             data_dir: absolute(&data_dir),
+            data_dirs: config.data_dirs.clone(),
             chosen_id,
             notes: notes.clone(),
         });
