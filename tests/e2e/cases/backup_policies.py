@@ -76,6 +76,7 @@ def a_compaction_between_two_backups_counts_also_after_a_purge(cx):
     delete_before(cx, job.topic, 1001)
     job.create()
     equal([job.rotate(), job.rotate()], [[], []])
+    assert "or show their loss" in job.backups.run("delete", compacted, "--dry-run").error
     job.backups("delete", whole, "--yes")
     equal(job.rotate(), [compacted])
 

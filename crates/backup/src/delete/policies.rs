@@ -80,7 +80,7 @@ pub(super) async fn spare_changed(
         } else {
             format!(
                 "note: backup {id} stays with backup {first}, because it may have further records from before {cleanup}, or \
-                 shows their loss. Restore it with `--set cleanup.policy={}`",
+                 shows their loss. If that change was a mistake, restore only those topics, with `--set cleanup.policy={}`",
                 change.cleanup.policy_without()
             )
         }));
@@ -94,7 +94,11 @@ pub(super) async fn spare_changed(
 pub(super) async fn warn_of(repository: &Repository, ids: &[String], observer: &dyn Observer) -> Result<(), Error> {
     let summaries = Catalogue::load(repository).await?.summaries;
     let deleted = BTreeSet::from_iter((0..summaries.len()).filter(|index| ids.contains(&summaries[*index].id)));
-    for ((index, change), names) in find_reasons(repository, &summaries, &deleted).await? {
+    // A backup may show a policy that was changed and set back since the one before it.
+    let job = |index: usize| summaries[index].series().job;
+    let earlier = deleted.iter().filter_map(|&index| (0..index).rfind(|other| job(*other) == job(index)));
+    let compared = &deleted | &BTreeSet::from_iter(earlier);
+    for ((index, change), names) in find_reasons(repository, &summaries, &compared).await? {
         if deleted.contains(&index) {
             observer.remark(&harmless(&format!(
                 "warning: backup {} may have the last copy of records from before {}, or show their loss",
