@@ -22,44 +22,64 @@ const OLD_KEY_HEADER: &[u8] = b"__debezium.oldkey";
 const ROW_SUFFIX: &str = ".Value";
 const EVENT_FIELDS: [&str; 4] = ["before", "after", "op", "source"];
 
-/// Returns whether the type of a whole value is that of a row, or of a change event.
-pub(crate) fn is_value(tree: &Type) -> bool {
-    let is_row = |value: &Struct| {
-        value.name.ends_with(ROW_SUFFIX) || [DELETED, ADDED_OPERATION].iter().any(|name| value.position(name).is_some())
-    };
-    has_struct(tree, &is_row) || is_event(tree)
+/// What the records so far have shown of their producer.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Signs {
+    is_debezium: bool,
+    /// Documents of MongoDB and events of an outbox may lack any field of the one before.
+    has_documents: bool,
+    /// The headers have named a database with columns, one of which may be `_id`.
+    is_relational: bool,
+}
+
+impl Signs {
+    /// Returns whether Debezium reads the records from a table of a database.
+    pub(crate) fn show_columns(self) -> bool {
+        self.is_debezium && !self.has_documents
+    }
+
+    /// Other producers pass Debezium's headers on. So they count only in an upsert table, which stands for a table of a database.
+    pub(crate) fn note_headers(&mut self, record: &Record<'_>, is_upsert: bool) {
+        self.is_debezium |= is_upsert && record.headers.iter().any(|(key, _)| key.starts_with(HEADER_PREFIX));
+        match header(record, CONNECTOR_HEADER) {
+            Some(name) if name == b"mongodb" || header(record, EVENT_ID_HEADER).is_some() => self.has_documents = true,
+            Some(_) => self.is_relational = true,
+            None => {}
+        }
+    }
+
+    /// Takes the type of a whole value. That of a JSON Schema has no name, but its `schema` may have a title.
+    pub(crate) fn note_type(&mut self, tree: &Type, schema: Option<&Schema>) {
+        let is_row = |value: &Struct| {
+            value.name.ends_with(ROW_SUFFIX) || has_added_field(value.fields.iter().map(|field| field.name.as_str()))
+        };
+        let has_title = schema.and_then(Schema::title).is_some_and(|title| title.ends_with(ROW_SUFFIX));
+        self.is_debezium |= has_title || has_struct(tree, &is_row) || is_event(tree);
+        self.has_documents |= !self.is_relational && has_struct(tree, &|value| value.position(DOCUMENT_ID).is_some());
+    }
+
+    /// Takes JSON whose schema may lack Debezium's fields. It parses only what has their names, and only until it knows.
+    pub(crate) fn note_json(&mut self, json: &[u8]) {
+        let Some(json) = (!self.is_debezium && !self.has_documents).then(|| str::from_utf8(json).ok()).flatten() else {
+            return;
+        };
+        let may_be_event = || ["\"before\"", "\"source\"", "\"op\""].iter().all(|name| json.contains(name));
+        if json.contains(DELETED) || json.contains(ADDED_OPERATION) || may_be_event() {
+            let found = payload(json);
+            self.has_documents = !self.is_relational && found.contains_key(DOCUMENT_ID);
+            self.is_debezium = has_added_field(found.keys().map(String::as_str))
+                || EVENT_FIELDS.iter().all(|name| found.contains_key(*name));
+        }
+    }
+}
+
+/// The deletion of a document may have only the added fields, and so shows nothing.
+fn has_added_field<'a>(mut names: impl Iterator<Item = &'a str> + Clone) -> bool {
+    names.clone().any(|name| [DELETED, ADDED_OPERATION].contains(&name)) && names.any(|name| !name.starts_with("__"))
 }
 
 pub(crate) fn is_event(tree: &Type) -> bool {
     has_struct(tree, &|value| EVENT_FIELDS.iter().all(|name| value.position(name).is_some()))
-}
-
-/// The type of a JSON Schema has no name.
-pub(crate) fn has_title_of_row(schema: &Schema) -> bool {
-    schema.title().is_some_and(|title| title.ends_with(ROW_SUFFIX))
-}
-
-/// Other producers pass these headers on. So they count only in an upsert table, which stands for a table of a database.
-pub(crate) fn has_header(record: &Record<'_>) -> bool {
-    record.headers.iter().any(|(key, _)| key.starts_with(HEADER_PREFIX))
-}
-
-/// Returns whether a record is a document of MongoDB or an event of an outbox. Either may lack any field of the one before it.
-pub(crate) fn is_document(record: &Record<'_>) -> bool {
-    header(record, CONNECTOR_HEADER).is_some_and(|name| name == b"mongodb" || header(record, EVENT_ID_HEADER).is_some())
-}
-
-/// The same by the type of a value.
-pub(crate) fn is_document_type(tree: &Type) -> bool {
-    has_struct(tree, &|value| value.position(DOCUMENT_ID).is_some())
-}
-
-/// Returns whether JSON is a row or a change event, whatever its schema declares. Most other JSON is not parsed.
-pub(crate) fn is_json(json: &str) -> bool {
-    (json.contains("\"__") || json.contains("\"before\"")) && {
-        let found = payload(json);
-        !found.contains_key(DOCUMENT_ID) && (found.contains_key(DELETED) || operation_in(&found).is_some())
-    }
 }
 
 /// Returns the letter of the operation by the headers of a record, or else by its `json`.

@@ -11,7 +11,7 @@ use chronik_schema::{
 use rustc_hash::FxHashMap;
 use serde::de::IgnoredAny;
 
-use crate::debezium;
+use crate::debezium::{self, Signs};
 use crate::evolve::{Source, evolve};
 use crate::limits::COLUMNS_MAX;
 use crate::mapping::{Mapping, RAW_FIELD_ID, TEXT_COLUMN, Undeclared, VALUE_COLUMN};
@@ -32,10 +32,7 @@ pub(crate) struct Plans {
     pub(crate) mapping: Mapping,
     /// The columns have changed since this was last reset.
     pub(crate) has_new_columns: bool,
-    /// The configs, a schema or a record have shown that Debezium writes the values.
-    pub(crate) has_met_debezium: bool,
-    /// They are documents or events, and have no fixed columns.
-    pub(crate) has_documents: bool,
+    pub(crate) signs: Signs,
     unwraps_debezium: bool,
     arranges_columns: bool,
     by_id: FxHashMap<SchemaId, Option<Registered>>,
@@ -106,8 +103,7 @@ impl Plans {
         Self {
             mapping,
             has_new_columns: false,
-            has_met_debezium: unwraps_debezium,
-            has_documents: false,
+            signs: Signs::default(),
             unwraps_debezium,
             arranges_columns,
             by_id,
@@ -378,9 +374,8 @@ impl Plans {
             Ok(tree) => tree,
             Err(error) => return Ok(Err(error)),
         };
-        self.has_met_debezium |= debezium::is_value(&tree)
-            || matches!(&encoding, Encoding::Registered { schema, .. } if debezium::has_title_of_row(schema));
-        self.has_documents |= debezium::is_document_type(&tree);
+        let schema = if let Encoding::Registered { schema, .. } = &encoding { Some(&**schema) } else { None };
+        self.signs.note_type(&tree, schema);
         let source = Source {
             tree: &tree,
             schema_id,
@@ -450,7 +445,7 @@ impl Plans {
     }
 
     pub(crate) fn has_database_columns(&self) -> bool {
-        self.unwraps_debezium || (self.has_met_debezium && !self.has_documents)
+        self.unwraps_debezium || self.signs.show_columns()
     }
 
     fn clear(&mut self) {

@@ -82,8 +82,7 @@ impl RowWriter {
             return Ok(Pushed::FileFull);
         }
         self.unchanged.clear();
-        self.plans.has_met_debezium |= self.options.is_upsert && debezium::has_header(record);
-        self.plans.has_documents |= debezium::is_document(record);
+        self.plans.signs.note_headers(record, self.options.is_upsert);
         let mut lookup = Lookup { schemas, may_change_columns: self.rows == 0, skips_retired: false, schema_id: None };
         let (keeps_raw, error) = match self.write_value(record, &mut lookup) {
             Err(Obstacle::NeedsNewFile) => return Ok(Pushed::FileFull),
@@ -187,8 +186,8 @@ impl RowWriter {
         }
         let keeps_raw = shredder.is_lossy() || plan.needs_raw(value, text);
         self.flaw = shredder.flaw(text.starts_with(b"{") && text.ends_with(b"}"));
-        if self.options.is_upsert && !self.plans.has_met_debezium && (plan.is_text() || keeps_raw) {
-            self.plans.has_met_debezium = str::from_utf8(text).is_ok_and(debezium::is_json);
+        if self.options.is_upsert && !self.options.unwraps_debezium && (plan.is_text() || keeps_raw) {
+            self.plans.signs.note_json(text);
         }
         self.plans.note_undeclared(&plan, &shredder.undeclared);
         self.plans.mapping.numbers.add(&shredder.numbers, lookup.schema_id.unwrap_or(0));

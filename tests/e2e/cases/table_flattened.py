@@ -34,6 +34,8 @@ def a_renamed_key_column_stops_the_table(cx):
         ('{"v":"a"}', None, False),
         ('{"v":"a"}', dict.fromkeys(HEADERS, "mongodb"), False),
         (flat("Order", _id="a", __deleted="false"), None, False),
+        (flat("Order", _id="a", __deleted="false"), HEADERS, True),
+        ('{"__deleted":true}', None, False),
         (flat("Order", v="a"), None, False),
     ]:
         topic = cx.topic(1, UPSERT)
