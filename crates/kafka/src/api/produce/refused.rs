@@ -27,7 +27,8 @@ pub(super) fn settle(connection: &ConnectionContext, log: LogId, records: Option
             .follow(place)
             .map_or(failure, |code| Failure { code, message: Some(FOLLOWS_REFUSAL.to_owned()) });
     }
-    if failure.code.is_retriable() {
+    // Some clients give a corrupt batch up, and would do so with the next ones.
+    if failure.code.is_retriable() && failure.code != ErrorCode::CorruptMessage {
         refusals.note(place, failure.code);
     }
     failure

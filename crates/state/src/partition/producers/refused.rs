@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 
 use crate::ids::{LogId, ProducerEpoch, ProducerId};
 
-/// Beyond so many partitions and producers of one connection, a batch is out of order as with Kafka.
+/// A connection forgets its refusals at so many partitions and producers. Most are old by then.
 const REFUSALS_MAX: usize = 1024;
 
 /// The place of a batch among those of its producer in a partition.
@@ -35,7 +35,7 @@ impl<Error: Copy> Refusals<Error> {
     pub fn note(&mut self, batch: BatchPlace, error: Error) {
         let key = (batch.log, batch.producer_id);
         if self.0.len() == REFUSALS_MAX && !self.0.contains_key(&key) {
-            self.0.pop_first();
+            self.0.clear();
         }
         self.0.insert(key, (batch.producer_epoch, batch.first_sequence, error));
     }
@@ -82,9 +82,10 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_keeps_a_bounded_number() {
+    fn a_connection_keeps_a_bounded_number_and_the_newest() {
         let mut refusals = Refusals::default();
-        (0..2 * REFUSALS_MAX as i64).for_each(|producer_id| refusals.note(BatchPlace { producer_id, ..at(0) }, ()));
-        assert_eq!(refusals.0.len(), REFUSALS_MAX);
+        (-1..=REFUSALS_MAX as i64).rev().for_each(|producer_id| refusals.note(BatchPlace { producer_id, ..at(0) }, ()));
+        assert!(refusals.0.len() <= REFUSALS_MAX);
+        assert_eq!([0, -1].map(|producer_id| refusals.follow(BatchPlace { producer_id, ..at(1) })), [Some(()); 2]);
     }
 }
