@@ -10,6 +10,7 @@ use bytes::Bytes;
 use chronik_iceberg::{Field, Type};
 
 use crate::chunk::{Cell, Chunk};
+use crate::debezium;
 use crate::error::FileError;
 use crate::file::{FileWriter, ParquetFile};
 use crate::input::{InputFile, Level, guarded, paths};
@@ -212,8 +213,12 @@ impl Completer {
             });
             names.retain(|name| path.is_empty() || *name != "_text");
             names.extend(path.iter().map(String::as_str));
+            let row_names = || match is_schemaless {
+                true => Vec::from_iter(debezium::payload(gathered.text(stub.row)).into_keys()),
+                false => Vec::from_iter(self.mapping.fields.iter().map(|field| field.name.clone())),
+            };
             // The `before` of the earlier change event is one change too old.
-            let source = source.filter(|_| !names.iter().rev().skip(1).any(|name| *name == "before"));
+            let source = source.filter(|_| !debezium::lies_in_before(&names, row_names));
             // Earlier versions have written the placeholder as the value.
             let is_known = if path.is_empty() {
                 let source =

@@ -63,12 +63,12 @@ impl Signs {
         let Some(json) = (!self.is_debezium && !self.has_documents).then(|| str::from_utf8(json).ok()).flatten() else {
             return;
         };
-        let may_be_event = || ["\"before\"", "\"source\"", "\"op\""].iter().all(|name| json.contains(name));
+        let may_be_event = || ["\"before", "\"source", "\"op\""].iter().all(|name| json.contains(name));
         if json.contains(DELETED) || json.contains(ADDED_OPERATION) || may_be_event() {
             let found = payload(json);
             self.has_documents = !self.is_relational && found.contains_key(DOCUMENT_ID);
-            self.is_debezium = has_added_field(found.keys().map(String::as_str))
-                || EVENT_FIELDS.iter().all(|name| found.contains_key(*name));
+            let names = found.keys().map(String::as_str);
+            self.is_debezium = has_added_field(names.clone()) || has_event_fields(names);
         }
     }
 }
@@ -79,7 +79,36 @@ fn has_added_field<'a>(mut names: impl Iterator<Item = &'a str> + Clone) -> bool
 }
 
 pub(crate) fn is_event(tree: &Type) -> bool {
-    has_struct(tree, &|value| EVENT_FIELDS.iter().all(|name| value.position(name).is_some()))
+    has_struct(tree, &|value| has_event_fields(value.fields.iter().map(|field| field.name.as_str())))
+}
+
+fn has_event_fields<'a>(names: impl Iterator<Item = &'a str> + Clone) -> bool {
+    EVENT_FIELDS.iter().all(|wanted| names.clone().any(|name| name == *wanted)) || flatten_delimiter(names).is_some()
+}
+
+/// Returns the text with which Connect's transformation `Flatten` has joined the names of a change event, as in `after.id`.
+fn flatten_delimiter<'a>(names: impl Iterator<Item = &'a str> + Clone) -> Option<&'a str> {
+    names.clone().find(|name| *name == "op")?;
+    let delimiter = names.clone().find_map(|name| name.strip_prefix("source")?.strip_suffix("connector"))?;
+    names
+        .clone()
+        .any(|name| is_joined(name, "after", delimiter) || is_joined(name, "before", delimiter))
+        .then_some(delimiter)
+}
+
+fn is_joined(name: &str, outer: &str, delimiter: &str) -> bool {
+    name.strip_prefix(outer).is_some_and(|rest| rest.starts_with(delimiter))
+}
+
+/// Returns whether the value at the end of a `path` of names is a part of a change event's `before`. `row` gives the row's names.
+pub(crate) fn lies_in_before(path: &[&str], row: impl FnOnce() -> Vec<String>) -> bool {
+    let is_flattened = || {
+        let names = row();
+        let delimiter = flatten_delimiter(names.iter().map(String::as_str));
+        delimiter.is_some_and(|delimiter| path.iter().any(|name| is_joined(name, "before", delimiter)))
+    };
+    path.iter().rev().skip(1).any(|name| *name == "before")
+        || (path.iter().any(|name| name.starts_with("before")) && is_flattened())
 }
 
 /// Returns the letter of the operation by the headers of a record, or else by its `json`.
@@ -92,13 +121,13 @@ pub(crate) fn operation(record: &Record<'_>, json: Option<&str>) -> Option<u8> {
 }
 
 fn operation_in(found: &BTreeMap<String, &RawValue>) -> Option<u8> {
-    let is_event = || EVENT_FIELDS.iter().all(|name| found.contains_key(*name));
+    let is_event = || has_event_fields(found.keys().map(String::as_str));
     let text = found.get(ADDED_OPERATION).or_else(|| found.get("op").filter(|_| is_event()))?;
     if let [b'"', letter, b'"'] = text.get().as_bytes() { Some(*letter) } else { None }
 }
 
 /// Returns the properties of an object, also within Connect's envelope.
-fn payload(json: &str) -> BTreeMap<String, &RawValue> {
+pub(crate) fn payload(json: &str) -> BTreeMap<String, &RawValue> {
     let found = properties(json);
     match found.get("payload").filter(|_| found.contains_key("schema")) {
         Some(&payload) => properties(payload.get()),

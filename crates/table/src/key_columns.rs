@@ -12,6 +12,8 @@ const BARE_VALUE: u32 = 3;
 const QUOTED_VALUE: u32 = 4;
 /// Each column doubles or triples the fingerprints that a key could have with other nulls.
 const COMPARED_COLUMNS_MAX: usize = 6;
+/// Connect's JSON converter begins a key with this if a transformation has dropped its schema.
+const ENVELOPE_WITHOUT_SCHEMA: &[u8] = br#"{"schema":null,"payload":"#;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Quoting {
@@ -48,9 +50,17 @@ pub(crate) fn value_form(key: &[u8]) -> Option<u32> {
     }
 }
 
+/// Returns the fingerprint of the columns that neither [`fingerprint`] nor [`value_form`] sees in a key. `known` is as for the first.
+pub(crate) fn inner_columns(key: &[u8], known: &mut [u32]) -> Option<u32> {
+    match key.strip_prefix(ENVELOPE_WITHOUT_SCHEMA) {
+        Some(rest) => fingerprint(rest.strip_suffix(b"}")?, known),
+        None => further_names(key),
+    }
+}
+
 /// Returns the fingerprint of the names after the first in a key that reads `Struct{a=1,b=2}`. `None` for other keys, and if
 /// a value evidently has `=`, as in `Struct{dn=cn=a,ou=b}`.
-pub(crate) fn further_names(key: &[u8]) -> Option<u32> {
+fn further_names(key: &[u8]) -> Option<u32> {
     let is_name = |text: &&[u8]| text.first().is_some_and(|first| *first != b' ');
     let mut hash = 1;
     for (index, part) in key.strip_prefix(b"Struct{")?.split(|byte| *byte == b',').enumerate() {

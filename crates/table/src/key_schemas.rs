@@ -40,14 +40,19 @@ pub(crate) fn check(
             progress.key_values.extend(sample.and_then(key_columns::value_form));
         }
         progress.pass_key_schema(schema(form, KeyList::Values), reading)?;
-        // A table of an earlier version that has accepted several forms would stop for each again.
-        let compares_names = progress.key_values.len() == 1 || !progress.key_names.is_empty();
-        if let Some(names) = key_columns::further_names(key).filter(|_| compares_names) {
-            if progress.key_names.is_empty() {
-                progress.key_names.extend(sample.and_then(key_columns::further_names));
-            }
-            progress.pass_key_schema(schema(names, KeyList::Names), reading)?;
+    }
+    // A table of an earlier version that has accepted several forms would stop for each again.
+    let compares_names = progress.key_values.len() <= 1 || !progress.key_names.is_empty();
+    if has_columns
+        && are_plain
+        && compares_names
+        && let Some(mut names) = key_columns::inner_columns(key, &mut progress.key_names)
+    {
+        if progress.key_names.is_empty() {
+            progress.key_names.extend(sample.and_then(|sample| key_columns::inner_columns(sample, &mut [])));
+            names = key_columns::inner_columns(key, &mut progress.key_names).unwrap_or(names);
         }
+        progress.pass_key_schema(schema(names, KeyList::Names), reading)?;
     }
     let is_first = progress.loose_key_schemas.is_empty() && progress.key_schemas.len() == 1;
     if loose.is_none() && has_columns && are_plain && !key.starts_with(CONNECT_JSON) {

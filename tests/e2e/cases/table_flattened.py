@@ -156,3 +156,50 @@ def any_record_can_show_its_producer(cx):
         marked = '{"v":"a","__deleted":"false"}'
         send(cx, topic, [('{"id":1}', '{"v":"a"}'), ('{"id":2}', marked), ('{"no":2}', marked)])
         assert "other columns" in until(cx.broker, topic, state="stopped")["reason"]
+
+
+@case(**OWN)
+def a_key_without_a_schema_in_its_envelope_is_compared_too(cx):
+    def key(**columns):
+        return json.dumps({"schema": None, "payload": columns}, separators=(",", ":"))
+
+    for changed in key(order_id=1, shop=7), key(id="1", shop=7), key(id=1, shop=7, line=1):
+        topic = cx.topic(1, UNWRAP)
+        send(cx, topic, [(key(id=1, shop=None), event(v="a")), (key(id=1, shop=7), event(v="a")), (key(id=2, shop=None), event(v="a"))])
+        until(cx.broker, topic, state="running", rows=3)
+        send(cx, topic, [(changed, event(v="b"))])
+        until(cx.broker, topic, state="stopped", rows=3)
+        resume(cx.broker, topic)
+        until(cx.broker, topic, state="running", rows=4, reason=None)
+
+
+def joined(delimiter, op, before, after, source="connector"):
+    """Returns a change event as Connect's transformation Flatten writes it."""
+    return {f"before{delimiter}body": before, f"after{delimiter}body": after, f"source{delimiter}{source}": "postgresql", "op": op}
+
+
+def bodies(row):
+    columns = json.loads(row["_text"]) if row.get("_text") else row
+    return [value for name, value in columns.items() if name.endswith("body")]
+
+
+@case(**OWN)
+def a_joined_name_shows_the_parts_of_a_change_event(cx):
+    for write in json.dumps, lambda row: flat("Order", **row):
+        for delimiter in ".", "_":
+            topic = cx.topic(1, UPSERT)
+            send(cx, topic, [(key, write(joined(delimiter, "u", "first", "second"))) for key in "abc"])
+            later = {"a": ("u", PLACEHOLDER, "third"), "b": ("u", None, PLACEHOLDER), "c": ("c", None, PLACEHOLDER)}
+            send(cx, topic, [(key, write(joined(delimiter, *values))) for key, values in later.items()])
+            until(cx.broker, topic, rows=3, behind_offsets=0, bad_rows=2)
+            found = {row["_key"]: bodies(row) for row in Readers.of(cx.broker).pyiceberg(topic)}
+            equal(found, {b"a": [None, "third"], b"b": [None, "second"], b"c": [None, None]}, delimiter)
+
+
+@case(**OWN)
+def a_column_of_the_database_may_begin_with_before(cx):
+    topic = cx.topic(1, UPSERT)
+    versions = [("first", "second"), (PLACEHOLDER, "third")]
+    send(cx, topic, [("1", flat(ROW, **joined("_", "u", *values, source="url"))) for values in versions] + [("2", flat(ROW, op="end"))])
+    until(cx.broker, topic, rows=2, bad_rows=0)
+    equal([bodies(row) for row in Readers.of(cx.broker).pyiceberg(topic) if row["_key"] == b"1"], [["first", "third"]])
