@@ -8,8 +8,8 @@ use alloc::collections::BTreeMap;
 
 use crate::ids::{LogId, ProducerEpoch, ProducerId};
 
-/// A connection forgets its refusals at so many partitions and producers. Most are old by then.
-const REFUSALS_MAX: usize = 1024;
+/// A connection keeps a refusal until so many other pairs of a partition and a producer have had one.
+const REFUSALS_KEPT: usize = 1024;
 
 /// The place of a batch among those of its producer in a partition.
 #[derive(Debug, Clone, Copy)]
@@ -22,11 +22,17 @@ pub struct BatchPlace {
 
 /// The last retriable refusal of each producer and partition on one connection. An accepted batch leaves it, and so costs nothing.
 #[derive(Debug)]
-pub struct Refusals<Error>(BTreeMap<(LogId, ProducerId), (ProducerEpoch, i32, Error)>);
+pub struct Refusals<Error> {
+    newer: ByProducer<Error>,
+    /// What `newer` had when it was last full.
+    older: ByProducer<Error>,
+}
+
+type ByProducer<Error> = BTreeMap<(LogId, ProducerId), (ProducerEpoch, i32, Error)>;
 
 impl<Error> Default for Refusals<Error> {
     fn default() -> Self {
-        Refusals(BTreeMap::new())
+        Refusals { newer: BTreeMap::new(), older: BTreeMap::new() }
     }
 }
 
@@ -34,15 +40,16 @@ impl<Error: Copy> Refusals<Error> {
     /// Notes a batch that the client is to send again.
     pub fn note(&mut self, batch: BatchPlace, error: Error) {
         let key = (batch.log, batch.producer_id);
-        if self.0.len() == REFUSALS_MAX && !self.0.contains_key(&key) {
-            self.0.clear();
+        if self.newer.len() == REFUSALS_KEPT && !self.newer.contains_key(&key) {
+            self.older = core::mem::take(&mut self.newer);
         }
-        self.0.insert(key, (batch.producer_epoch, batch.first_sequence, error));
+        self.newer.insert(key, (batch.producer_epoch, batch.first_sequence, error));
     }
 
     /// Returns the error for a batch that is out of order, if it has followed a refused one.
     pub fn follow(&mut self, batch: BatchPlace) -> Option<Error> {
-        let (epoch, sequence, error) = self.0.get_mut(&(batch.log, batch.producer_id))?;
+        let key = (batch.log, batch.producer_id);
+        let (epoch, sequence, error) = self.newer.get_mut(&key).or_else(|| self.older.get_mut(&key))?;
         // After `i32::MAX` comes 0.
         let distance = batch.first_sequence.wrapping_sub(*sequence) & i32::MAX;
         (*epoch == batch.producer_epoch && (1..=i32::MAX / 2).contains(&distance)).then(|| {
@@ -84,8 +91,13 @@ mod tests {
     #[test]
     fn a_connection_keeps_a_bounded_number_and_the_newest() {
         let mut refusals = Refusals::default();
-        (-1..=REFUSALS_MAX as i64).rev().for_each(|producer_id| refusals.note(BatchPlace { producer_id, ..at(0) }, ()));
-        assert!(refusals.0.len() <= REFUSALS_MAX);
-        assert_eq!([0, -1].map(|producer_id| refusals.follow(BatchPlace { producer_id, ..at(1) })), [Some(()); 2]);
+        let kept = REFUSALS_KEPT as i64;
+        for producer_id in 0..4 * kept {
+            refusals.note(BatchPlace { producer_id, ..at(0) }, ());
+            if producer_id >= kept {
+                assert_eq!(refusals.follow(BatchPlace { producer_id: producer_id - kept, ..at(1) }), Some(()));
+            }
+            assert!(refusals.newer.len() + refusals.older.len() <= 2 * REFUSALS_KEPT);
+        }
     }
 }
