@@ -82,6 +82,21 @@ def a_compaction_between_two_backups_counts_also_after_a_purge(cx):
 
 
 @case(**OWN)
+def a_deletion_warns_of_a_change_between_any_two_earlier_backups(cx):
+    job = Rotation(cx, {"cleanup.policy": "compact"})
+    job.write(range(10))
+    job.create()
+    job.set_policy("delete")
+    delete_before(cx, job.topic, 5)
+    job.set_policy("compact")
+    _, needless, last = job.create(), job.create(), job.create()
+    commands.run(cx, "topic", "delete", job.topic, "--yes")
+    job.create()
+    equal(["the retention of" in job.backups.run("delete", backup, "--dry-run").error for backup in (needless, last)], [False, True])
+    equal(job.rotate(), [needless])
+
+
+@case(**OWN)
 def the_backup_before_the_retention_of_a_compacted_topic_stays(cx):
     job = Rotation(cx, {"cleanup.policy": "compact"})
     job.write(range(10))

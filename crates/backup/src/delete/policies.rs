@@ -94,10 +94,11 @@ pub(super) async fn spare_changed(
 pub(super) async fn warn_of(repository: &Repository, ids: &[String], observer: &dyn Observer) -> Result<(), Error> {
     let summaries = Catalogue::load(repository).await?.summaries;
     let deleted = BTreeSet::from_iter((0..summaries.len()).filter(|index| ids.contains(&summaries[*index].id)));
-    // A backup may show a policy that was changed and set back since the one before it.
+    // A backup may count for a policy that was changed and set back between any two earlier ones.
     let job = |index: usize| summaries[index].series().job;
-    let earlier = deleted.iter().filter_map(|&index| (0..index).rfind(|other| job(*other) == job(index)));
-    let compared = &deleted | &BTreeSet::from_iter(earlier);
+    let last_deleted = BTreeMap::from_iter(deleted.iter().map(|&index| (job(index), index)));
+    let is_compared = |index: &usize| last_deleted.get(&job(*index)).is_some_and(|last| index <= last);
+    let compared = BTreeSet::from_iter((0..summaries.len()).filter(is_compared));
     for ((index, change), names) in find_reasons(repository, &summaries, &compared).await? {
         if deleted.contains(&index) {
             observer.remark(&harmless(&format!(
