@@ -28,6 +28,8 @@ pub(crate) struct Signs {
     is_debezium: bool,
     /// Documents of MongoDB and events of an outbox may lack any field of the one before.
     has_documents: bool,
+    /// A value has had the field `_id`, as a document has.
+    has_document_id: bool,
     /// The headers have named a database with columns, one of which may be `_id`.
     is_relational: bool,
 }
@@ -35,7 +37,7 @@ pub(crate) struct Signs {
 impl Signs {
     /// Returns whether Debezium reads the records from a table of a database.
     pub(crate) fn show_columns(self) -> bool {
-        self.is_debezium && !self.has_documents
+        self.is_debezium && !self.has_documents && (self.is_relational || !self.has_document_id)
     }
 
     /// Other producers pass Debezium's headers on. So they count only in an upsert table, which stands for a table of a database.
@@ -55,7 +57,7 @@ impl Signs {
         };
         let has_title = schema.and_then(Schema::title).is_some_and(|title| title.ends_with(ROW_SUFFIX));
         self.is_debezium |= has_title || has_struct(tree, &is_row) || is_event(tree);
-        self.has_documents |= !self.is_relational && has_struct(tree, &|value| value.position(DOCUMENT_ID).is_some());
+        self.has_document_id |= has_struct(tree, &|value| value.position(DOCUMENT_ID).is_some());
     }
 
     /// Takes JSON whose schema may lack Debezium's fields. It parses only what has their names, and only until it knows.
@@ -66,16 +68,20 @@ impl Signs {
         let may_be_event = || ["\"before", "\"source", "\"op\""].iter().all(|name| json.contains(name));
         if json.contains(DELETED) || json.contains(ADDED_OPERATION) || may_be_event() {
             let found = payload(json);
-            self.has_documents = !self.is_relational && found.contains_key(DOCUMENT_ID);
-            let names = found.keys().map(String::as_str);
-            self.is_debezium = has_added_field(names.clone()) || has_event_fields(names);
+            self.has_document_id |= found.contains_key(DOCUMENT_ID);
+            let is_marked = found.contains_key(DELETED) || operation_in(&found).is_some();
+            self.is_debezium = is_marked && found.keys().any(|name| is_of_row(name));
         }
     }
 }
 
-/// The deletion of a document may have only the added fields, and so shows nothing.
 fn has_added_field<'a>(mut names: impl Iterator<Item = &'a str> + Clone) -> bool {
-    names.clone().any(|name| [DELETED, ADDED_OPERATION].contains(&name)) && names.any(|name| !name.starts_with("__"))
+    names.clone().any(|name| [DELETED, ADDED_OPERATION].contains(&name)) && names.any(is_of_row)
+}
+
+/// The deletion of a document may have only the added fields, and so shows nothing.
+fn is_of_row(name: &str) -> bool {
+    !name.starts_with("__")
 }
 
 pub(crate) fn is_event(tree: &Type) -> bool {

@@ -6,7 +6,7 @@ from harness.context import equal
 from harness.registry import case
 from harness.schema_registry import Registry, framed
 from harness.table_readers import Readers
-from harness.tables import PLACEHOLDER, resume, send, until
+from harness.tables import PLACEHOLDER, configure, resume, send, until
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
 UPSERT = {"chronik.table": "upsert", "chronik.table.interval.ms": "50"}
@@ -31,6 +31,9 @@ def a_renamed_key_column_stops_the_table(cx):
         (flat("Order", v="a", __deleted="false"), None, True),
         ('{"v":"a"}', HEADERS, True),
         ('{"before":null,"after":{"v":"a"},"source":{},"op":"c"}', None, True),
+        ('{"before.v":null,"after.v":"a","source.connector":"postgresql","op":"c"}', None, True),
+        ('{"before":1,"after":2,"source":"ui","op":"update"}', None, False),
+        ('{"v":"a","__op":0}', None, False),
         ('{"v":"a"}', None, False),
         ('{"v":"a"}', dict.fromkeys(HEADERS, "mongodb"), False),
         (flat("Order", _id="a", __deleted="false"), None, False),
@@ -203,3 +206,12 @@ def a_column_of_the_database_may_begin_with_before(cx):
     send(cx, topic, [("1", flat(ROW, **joined("_", "u", *values, source="url"))) for values in versions] + [("2", flat(ROW, op="end"))])
     until(cx.broker, topic, rows=2, bad_rows=0)
     equal([bodies(row) for row in Readers.of(cx.broker).pyiceberg(topic) if row["_key"] == b"1"], [["first", "third"]])
+
+
+@case(**OWN)
+def later_headers_outweigh_a_column_id_in_a_first_copy(cx):
+    topic, value = cx.topic(), flat(ROW, _id="a")
+    send(cx, topic, [('{"id":1}', value)])
+    send(cx, topic, [('{"id":2}', value), ('{"order_id":2}', value)], headers=HEADERS)
+    configure(cx.broker, topic, UPSERT)
+    assert "other columns" in until(cx.broker, topic, state="stopped")["reason"]
