@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use chronik_schema::ConnectSchema;
 use serde_json::value::RawValue;
 use twox_hash::XxHash32;
 
@@ -12,8 +13,6 @@ const BARE_VALUE: u32 = 3;
 const QUOTED_VALUE: u32 = 4;
 /// Each column doubles or triples the fingerprints that a key could have with other nulls.
 const COMPARED_COLUMNS_MAX: usize = 6;
-/// Connect's JSON converter begins a key with this if a transformation has dropped its schema.
-const ENVELOPE_WITHOUT_SCHEMA: &[u8] = br#"{"schema":null,"payload":"#;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Quoting {
@@ -50,10 +49,10 @@ pub(crate) fn value_form(key: &[u8]) -> Option<u32> {
     }
 }
 
-/// Returns the fingerprint of the columns that neither [`fingerprint`] nor [`value_form`] sees in a key. `known` is as for the first.
+/// Returns the [`fingerprint`] of the payload in a key with `"schema":null`, or else the [`further_names`] of the key.
 pub(crate) fn inner_columns(key: &[u8], known: &mut [u32]) -> Option<u32> {
-    match key.strip_prefix(ENVELOPE_WITHOUT_SCHEMA) {
-        Some(rest) => fingerprint(rest.strip_suffix(b"}")?, known),
+    match ConnectSchema::schemaless_payload(key) {
+        Some(payload) => fingerprint(payload, known),
         None => further_names(key),
     }
 }

@@ -163,9 +163,11 @@ def any_record_can_show_its_producer(cx):
 
 @case(**OWN)
 def a_key_without_a_schema_in_its_envelope_is_compared_too(cx):
-    def key(**columns):
-        return json.dumps({"schema": None, "payload": columns}, separators=(",", ":"))
+    check_envelope(cx, lambda **columns: json.dumps({"schema": None, "payload": columns}, separators=(",", ":")))
+    check_envelope(cx, lambda **columns: json.dumps({"payload": columns, "schema": None}))
 
+
+def check_envelope(cx, key):
     for changed in key(order_id=1, shop=7), key(id="1", shop=7), key(id=1, shop=7, line=1):
         topic = cx.topic(1, UNWRAP)
         send(cx, topic, [(key(id=1, shop=None), event(v="a")), (key(id=1, shop=7), event(v="a")), (key(id=2, shop=None), event(v="a"))])
