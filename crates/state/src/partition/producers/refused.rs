@@ -8,7 +8,7 @@ use alloc::collections::BTreeMap;
 
 use crate::ids::{LogId, ProducerEpoch, ProducerId};
 
-/// A connection keeps a refusal until so many other pairs of a partition and a producer have had one.
+/// The node keeps a refusal at least until it has refused so many other pairs of a partition and a producer on the connection.
 const REFUSALS_KEPT: usize = 1024;
 
 /// The place of a batch among those of its producer in a partition.
@@ -24,7 +24,7 @@ pub struct BatchPlace {
 #[derive(Debug)]
 pub struct Refusals<Error> {
     newer: ByProducer<Error>,
-    /// What `newer` had when it was last full.
+    /// The node moves the refusals here when `newer` is full, because the client may still have batches in flight behind them.
     older: ByProducer<Error>,
 }
 
