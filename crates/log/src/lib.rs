@@ -58,5 +58,5 @@ pub use storage::{CopyStep, LogCopy, LogCopyError, Pressure, Recovered, Storage,
 pub use wal::commit::{Begun, Commit, OpenCommit};
 pub use wal::recover::{AcceptedLoss, WalEnd, WalLoss};
 pub use wal::{Lsn, SyncClass};
-pub use wal_directory::{WalMove, find_wal_directory, preview_wal_directory};
+pub use wal_directory::{WalMove, find_wal_directory, preview_wal_directory, vacated_wal_directory};
 pub use identity::{Identity, IdentityError};

@@ -90,6 +90,17 @@ pub fn preview_wal_directory(disk: &dyn Disk, options: &StorageOptions) -> Resul
     }
 }
 
+/// Returns the former `wal_dir` that a start would leave empty, by moving the log elsewhere.
+///
+/// # Errors
+/// A marker or that directory cannot be read.
+pub fn vacated_wal_directory(disk: &dyn Disk, options: &StorageOptions) -> Result<Option<PathBuf>, StorageError> {
+    let (root, wanted) = (&options.data_directory, configured(options));
+    let path = find_wal_directory(disk, root, wanted.as_slice())?;
+    let moves = path != Place::Internal.directory(root) && wanted.as_ref() != Some(&path);
+    Ok((moves && relocate::has_only_log(disk, &path)?).then_some(path))
+}
+
 /// Returns the words between a `wal_dir` and a data directory whose stamps differ.
 fn relation(of_wal: Stamp, of_data: Stamp) -> &'static str {
     match of_wal.generation.cmp(&of_data.generation) {

@@ -9,7 +9,7 @@ use chronik_log::directories::{Directories, Directory, Opening, check_new_node, 
 use chronik_log::disk::{Disk, RealDisk};
 use chronik_log::{
     AcceptedLoss, Identity, Recovered, Storage, StorageError, StorageOptions, WalLoss, find_wal_directory,
-    preview_wal_directory, wal_file_bytes,
+    preview_wal_directory, vacated_wal_directory, wal_file_bytes,
 };
 use chronik_replica::repair::offline::{Announce, BeforeDiscard, Consent, Damage, find_damage};
 use chronik_replica::upkeep::compact::{Compaction, WalUse, wal_use};
@@ -170,8 +170,9 @@ pub fn unusable_directories(config: &Config) -> Vec<String> {
     let prepare = |path: &Path| (Arc::new(RealDisk) as Arc<dyn Disk>, StorageOptions::new(path));
     let previewed = match found {
         Some(identity) => {
-            Opening { new_id: Some(&Default::default), ..directory::opening(config, &identity, &prepare) }
-                .preview(&RealDisk, &config.absolute_data_dir())
+            let vacated = vacated_wal_directory(&RealDisk, &options).ok().flatten();
+            let start = Opening { new_id: Some(&Default::default), ..directory::opening(config, &identity, &prepare) };
+            start.preview(&RealDisk, &config.absolute_data_dir(), vacated.as_deref())
         }
         None => check_new_node(&RealDisk, &config.data_dir, &config.data_dirs).map(|()| Vec::new()),
     };

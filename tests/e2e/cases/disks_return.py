@@ -490,3 +490,24 @@ def a_further_directory_in_the_place_of_data_dir_is_not_called_new(cx):
     node.prepare()
     said = commands.run(cx, *check, second, bootstrap=False).error
     assert "would not start" in said and "begins anew" not in said, said
+
+
+@case(**OWN)
+def the_check_knows_that_a_former_wal_dir_becomes_a_disk(cx):
+    node = cx.new_broker("node")
+    former = node.directory / "former"
+
+    def check():
+        node.prepare()
+        return commands.run(cx, "config", "check", "--config", node.directory / "chronik.toml", "--data-dir", node.data_dir, bootstrap=False).error
+
+    node.tables["storage"] = {"wal_dir": str(former)}
+    node.start().stop()
+    node.tables["storage"] = {}
+    give(node, "data", "former")
+    (former / "notes.txt").touch()
+    assert f"would not start: {former} cannot be used" in check()
+    (former / "notes.txt").unlink()
+    assert "would not start" not in check()
+    node.start()
+    equal(set(layout(node, "none")), {"data", "former"}, "the directories of the node")

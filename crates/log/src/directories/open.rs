@@ -161,18 +161,27 @@ impl Directories {
 
 impl Opening<'_> {
     /// Returns the directories that a start would do without, each with the reason. It only reads the ledger at `root`
-    /// and the labels, so the node may run.
+    /// and the labels, so the node may run. The start empties the directory `vacated` before it looks at it.
     ///
     /// # Errors
     /// The start would be refused.
-    pub fn preview(&self, disk: &dyn Disk, root: &Path) -> Result<Vec<(PathBuf, String)>, DirectoryError> {
+    pub fn preview(
+        &self,
+        disk: &dyn Disk,
+        root: &Path,
+        vacated: Option<&Path>,
+    ) -> Result<Vec<(PathBuf, String)>, DirectoryError> {
         let ledger =
             read_ledger(disk, root).map_err(|source| DirectoryError::Ledger { path: root.to_owned(), source })?;
         let mut ledger = ledger.unwrap_or_default();
         let prepared =
             self.paths.iter().filter(|path| *path != root).map(|path| (path.clone(), Ok((self.prepare)(path))));
+        let mut examined = each(prepared.collect(), self.timeout, examine);
+        if let Some((_, Ok(found))) = examined.iter_mut().find(|(path, _)| Some(path.as_path()) == vacated) {
+            found.contents = Contents::Empty;
+        }
         let mut offline = Vec::new();
-        for (path, found) in self.judge(&ledger, each(prepared.collect(), self.timeout, examine))?.0 {
+        for (path, found) in self.judge(&ledger, examined)?.0 {
             match found {
                 Ok((_, label)) => _ = ledger.stores.remove(&label.id),
                 Err(reason) => offline.push((path, reason)),

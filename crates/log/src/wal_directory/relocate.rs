@@ -171,6 +171,15 @@ pub(super) fn check_empty(disk: &dyn Disk, directory: &Path, root: &Path) -> Res
     }
 }
 
+/// Whether a `wal_dir` counts as empty after [`remove_external`].
+pub(super) fn has_only_log(disk: &dyn Disk, directory: &Path) -> Result<bool, StorageError> {
+    Ok(list(disk, directory)?.iter().all(|name| is_log_or_spare(name) || name == OWNER_FILE || is_ignored(name)))
+}
+
+fn is_log_or_spare(name: &str) -> bool {
+    is_log_file(name) || name.ends_with(".spare")
+}
+
 /// Copies a file and syncs the copy. Returns its length.
 fn copy(disk: &dyn Disk, from: &Path, to: &Path, options: &StorageOptions) -> Result<u64, StorageError> {
     let source = disk.open(from, OpenMode::Read).map_err(StorageError::io("opening", from))?;
@@ -203,7 +212,7 @@ fn remove_external(disk: &dyn Disk, directory: &Path) -> Result<(), StorageError
 }
 
 fn remove_log_files(disk: &dyn Disk, directory: &Path) -> Result<(), StorageError> {
-    for name in list(disk, directory)?.iter().filter(|name| is_log_file(name) || name.ends_with(".spare")) {
+    for name in list(disk, directory)?.iter().filter(|name| is_log_or_spare(name)) {
         remove(disk, &directory.join(name))?;
     }
     sync_directory(disk, directory)
