@@ -801,6 +801,20 @@ rules! {
         UnsavedDeletionsAreKept,
     }
 
+    /// The rules by which `backup delete --keep` outlasts a wrong `cleanup.policy`.
+    ROTATION {
+        /// The last backup from before a new policy stays. Else a later cleanup removes the last copy of its records.
+        NewPoliciesKeepBackups,
+        /// So does one whose successor lacks records: the policy may have been changed and set back between them.
+        UnseenPoliciesKeepBackups,
+        /// So does the last one before the first cleanup of each partition. It has the records since the change.
+        LateCleanupsKeepBackups,
+        /// The backup that shows a cleanup stays. Else the next rotation may find no loss, and delete the one with the records.
+        CleanupsKeepTheirProof,
+        /// The last backup of a deleted topic stays while a cleanup is pending. Else the next rotation finds no change.
+        DeletedTopicsKeepTheirChange,
+    }
+
     /// The rules of tables.
     TABLES {
         /// A table's writer continues at the offsets in the table. Any other copy may lack a commit, whose rows would repeat (Iceberg 13763).

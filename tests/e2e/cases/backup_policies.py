@@ -3,6 +3,7 @@
 import time
 
 from confluent_kafka import TopicPartition
+from confluent_kafka.admin import AdminClient, NewPartitions
 from harness import commands
 from harness.backups import Backups, records
 from harness.context import equal, eventually
@@ -156,6 +157,27 @@ def each_partition_keeps_its_last_whole_backup(cx):
     commands.run(cx, "topic", "set", topic, "cleanup.policy=delete")
     _, _, needless, _, _, later, _ = create(), create(0), create(), create(), create(1), create(), create()
     equal([backups("delete", "--keep", 1, "--yes")["backups"] for _ in range(2)], [[needless, later], []])
+
+
+@case(**OWN)
+def so_does_one_that_is_added_after_the_cleanup_of_the_others(cx):
+    job, admin = Rotation(cx, {"cleanup.policy": "compact"}), cx.admin()
+    job.write(range(10))
+    job.create()
+    job.set_policy("delete")
+    job.create()
+    delete_before(cx, job.topic, 5)
+    job.create()
+    admin.create_partitions([NewPartitions(job.topic, 2)])[job.topic].result(30)
+    needless = job.create()
+    produce_all(cx.producer(), job.topic, [(b"key", b"value")] * 2, partition=1)
+    job.create()
+    # The earlier client knows only one partition.
+    admin = AdminClient({"bootstrap.servers": cx.bootstrap})
+    [deleted] = admin.delete_records([TopicPartition(job.topic, 1, 1)]).values()
+    deleted.result(30)
+    job.create()
+    equal([job.rotate(), job.rotate()], [[needless], []])
 
 
 @case(**OWN)

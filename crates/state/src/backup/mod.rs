@@ -16,6 +16,7 @@ mod lineage;
 pub mod liveness;
 pub mod order;
 pub mod point;
+pub mod policies;
 mod predecessors;
 pub mod reach;
 pub mod readers;
