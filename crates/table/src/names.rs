@@ -40,6 +40,12 @@ pub(crate) fn parse(path: &str) -> Option<(u64, u128)> {
     term.parse().ok().zip(u128::from_str_radix(id, 16).ok())
 }
 
+/// Returns whether a key in a table's directory is a file of its writer, or a version of its metadata.
+pub(crate) fn is_own(key: &str) -> bool {
+    let is_metadata = key.ends_with(".metadata.json") || key.ends_with("/metadata/version-hint.text");
+    parse(key).is_some() || is_metadata || key.contains(OWNER_PREFIX)
+}
+
 /// Returns a positive id for a table or a snapshot.
 pub(crate) fn new_id() -> i64 {
     (u128::from_be_bytes(random_id()) as i64 & i64::MAX).max(1)
@@ -59,6 +65,7 @@ mod tests {
         {
             assert_eq!(parse(other), None);
         }
+        assert_eq!([&*own, "a/metadata/v1.metadata.json", "a/data/notes"].map(is_own), [true, true, false]);
         assert!(directory(&"t".repeat(249), u64::MAX).len() <= 255);
     }
 }

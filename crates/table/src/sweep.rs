@@ -77,7 +77,7 @@ impl OpenTable<'_> {
         objects.retain(|object| !inherited::is_kept(inherited::hold(self.context), object));
         let unused = Vec::from_iter(objects.into_iter().map(|object| object.key).filter(is_unused));
         store.delete_all(&unused).await?;
-        Ok(store.delete_unfinished(directory, UNFINISHED_AGE).await?)
+        Ok(store.delete_unfinished(directory, UNFINISHED_AGE, names::is_own).await?)
     }
 
     /// Returns the terms and ids, which do not depend on how another program spells a URL.

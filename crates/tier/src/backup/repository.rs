@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
+use super::journal::Journal;
 use super::{BackupError, Chunk, LEASE_DURATION, Manifest, Summary, checksum};
 use crate::{ErrorKind, Store, StoreError};
 
@@ -32,9 +33,7 @@ impl Repository {
     /// Returns the IDs of all backups, oldest first.
     pub async fn ids(&self) -> Result<Vec<String>, StoreError> {
         let objects = self.store.list(MANIFESTS).await?;
-        let names = objects
-            .iter()
-            .filter_map(|object| object.key.strip_prefix(MANIFESTS)?.strip_prefix('/')?.strip_suffix(".manifest"));
+        let names = objects.iter().filter_map(|object| manifest_name(&object.key));
         let mut ids = Vec::new();
         for name in names {
             // A manifest that an operator has renamed must still keep its chunks.
@@ -146,7 +145,9 @@ impl Repository {
         // Manifests first, so that an interruption leaves no backup without its chunks.
         self.store.delete_all(&ids.iter().map(|id| manifest_key(id)).collect::<Vec<_>>()).await?;
         self.store.delete_all(&unused.keys().cloned().collect::<Vec<_>>()).await?;
-        self.store.delete_unfinished(ROOT, LEASE_DURATION).await?;
+        self.store.delete_unfinished(DATA, LEASE_DURATION, Chunk::is_key).await?;
+        self.store.delete_unfinished(MANIFESTS, LEASE_DURATION, |key| manifest_name(key).is_some_and(is_id)).await?;
+        Journal::new(&self.store).delete_unfinished(LEASE_DURATION).await?;
         Ok(unused)
     }
 
@@ -171,6 +172,10 @@ impl Repository {
 fn is_id(name: &str) -> bool {
     let form = name.replace(|letter: char| letter.is_ascii_digit(), "0");
     ["00000000T000000.000Z", "00000000T000000Z"].contains(&&*form)
+}
+
+fn manifest_name(key: &str) -> Option<&str> {
+    key.strip_prefix(MANIFESTS)?.strip_prefix('/')?.strip_suffix(".manifest")
 }
 
 fn manifest_key(id: &str) -> String {

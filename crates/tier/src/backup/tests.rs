@@ -151,3 +151,21 @@ async fn objects_of_other_programs_are_neither_backups_nor_leases_nor_garbage() 
     repository.store.put("backups/manifests/keep.manifest", renamed[..].into()).await.unwrap();
     assert_eq!(repository.ids().await.unwrap(), ["keep"]);
 }
+
+#[tokio::test]
+async fn a_deletion_takes_only_the_unfinished_files_of_its_own_keys() {
+    let root = tempfile::tempdir().unwrap();
+    let store = Store::open(&StoreConfig::new(Location::Directory(root.path().to_owned()))).unwrap();
+    let chunk = Chunk { checksum: checksum(b""), ..Chunk::default() }.key(&"a".repeat(32), 0);
+    let own = [&*chunk, &journal::Journal::key(7), "backups/manifests/20261220T100000.000Z.manifest"];
+    let foreign =
+        ["backups/ci/build ", "backups/db.dump", "backups/data/a", "backups/journal/a", "backups/manifests/a"];
+    let path = |key: &str| root.path().join(format!("{key}#1"));
+    for key in own.into_iter().chain(foreign) {
+        std::fs::create_dir_all(path(key).parent().unwrap()).unwrap();
+        let long_ago = std::time::SystemTime::now() - 2 * LEASE_DURATION;
+        std::fs::File::create(path(key)).unwrap().set_modified(long_ago).unwrap();
+    }
+    Repository { store }.delete(&[]).await.unwrap();
+    assert_eq!(Vec::from_iter(own.into_iter().chain(foreign).filter(|key| path(key).exists())), foreign);
+}

@@ -13,6 +13,9 @@ use tokio::task::spawn_blocking;
 
 use super::error::{ErrorKind, own};
 
+/// Tells the caller's keys from the names of other programs.
+pub(super) type IsOwn = fn(&str) -> bool;
+
 /// Called for each request. A missing root is an outage, such as a lost mount: it must neither look like an empty store nor be
 /// created on the local disk.
 pub(super) async fn open(root: PathBuf, timeout: Duration) -> Result<Arc<dyn ObjectStore>> {
@@ -99,21 +102,22 @@ pub(super) async fn within<T>(timeout: Duration, request: impl Future<Output = R
     tokio::time::timeout(timeout, request).await.map_err(timed_out)?
 }
 
-pub(super) async fn delete_unfinished(directory: PathBuf, age: Duration) -> Result<()> {
-    match spawn_blocking(move || sweep(&directory, age)).await? {
+pub(super) async fn delete_unfinished(root: PathBuf, directory: String, age: Duration, is_own: IsOwn) -> Result<()> {
+    match spawn_blocking(move || sweep(&root, &directory, age, is_own)).await? {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(own(ErrorKind::Unavailable, error.to_string())),
         _ => Ok(()),
     }
 }
 
-/// `object_store` writes an object as `NAME#NUMBER` and renames it. Returns whether a file was deleted.
-fn sweep(directory: &Path, age: Duration) -> io::Result<bool> {
+/// `object_store` writes an object as `KEY#NUMBER` and renames it. Returns whether a file was deleted.
+fn sweep(root: &Path, directory: &str, age: Duration, is_own: IsOwn) -> io::Result<bool> {
     let mut has_deleted = false;
-    for entry in std::fs::read_dir(directory)? {
+    for entry in std::fs::read_dir(root.join(directory))? {
         let entry = entry?;
-        let is_staged =
-            entry.file_name().to_string_lossy().rsplit_once('#').is_some_and(|(_, end)| end.parse::<u32>().is_ok());
-        if entry.file_type()?.is_dir() && sweep(&entry.path(), age)? {
+        // No key has such a name.
+        let Ok(name) = Path::new(directory).join(entry.file_name()).into_os_string().into_string() else { continue };
+        let is_staged = name.rsplit_once('#').is_some_and(|(key, end)| end.parse::<u32>().is_ok() && is_own(key));
+        if entry.file_type()?.is_dir() && sweep(root, &name, age, is_own)? {
             // It fails unless the directory is empty.
             let _ = std::fs::remove_dir(entry.path());
             has_deleted = true;

@@ -289,7 +289,7 @@ impl Store {
     /// Deletes everything below `directory`, including unfinished writes.
     pub async fn delete_directory(&self, directory: &str) -> Result<(), StoreError> {
         let keys: Vec<String> = self.list(directory).await?.into_iter().map(|object| object.key).collect();
-        self.delete_unfinished(directory, Duration::ZERO).await?;
+        self.delete_unfinished(directory, Duration::ZERO, |_| true).await?;
         self.delete_all(&keys).await?;
         self.delete_folders(directory).await;
         if let Backend::Directory(root) = &self.shared.backend {
@@ -302,10 +302,16 @@ impl Store {
     }
 
     /// Deletes the files that killed writers have left below `directory`, if they have not changed for `age`. Listings omit
-    /// such files. Only a directory has them.
-    pub async fn delete_unfinished(&self, directory: &str, age: Duration) -> Result<(), StoreError> {
+    /// such files. Only a directory has them. Other programs' files can look the same, so it takes only those of keys that `is_own`.
+    pub async fn delete_unfinished(
+        &self,
+        directory: &str,
+        age: Duration,
+        is_own: fn(&str) -> bool,
+    ) -> Result<(), StoreError> {
         let Backend::Directory(root) = &self.shared.backend else { return Ok(()) };
-        self.run(Operation::List, directory, &|| directory::delete_unfinished(root.join(directory), age).boxed()).await
+        let sweep = || directory::delete_unfinished(root.clone(), directory.to_owned(), age, is_own).boxed();
+        self.run(Operation::List, directory, &sweep).await
     }
 
     fn open_within(config: &StoreConfig, budget: Arc<Budget>) -> Result<Store, StoreError> {

@@ -39,7 +39,7 @@ async fn the_file_of_a_killed_writer_is_invisible_and_deleted_later() {
     std::mem::forget(backend.put_multipart(&"a/b".into()).await.unwrap());
     assert_eq!(store.list("").await.unwrap(), []);
     for (age_s, left) in [(3600, 1), (0, 0)] {
-        store.delete_unfinished("", Duration::from_secs(age_s)).await.unwrap();
+        store.delete_unfinished("", Duration::from_secs(age_s), |key| key == "a/b").await.unwrap();
         assert_eq!(root.path().read_dir().unwrap().count(), left);
     }
 }

@@ -1,6 +1,7 @@
 //! The objects of the journal. Their order comes from their numbers; a listing is only a place to begin.
 
 use std::cell::Cell;
+use std::time::Duration;
 
 use bytes::Bytes;
 use chronik_state::backup::journal::Head;
@@ -197,6 +198,11 @@ impl<'a> Journal<'a> {
             self.store.delete_all(&expired).await?;
         }
         Ok(())
+    }
+
+    /// Deletes the entries and parts that killed writers have begun in a directory at least `age` ago.
+    pub(in crate::backup) async fn delete_unfinished(&self, age: Duration) -> Result<(), StoreError> {
+        self.store.delete_unfinished(JOURNAL, age, |key| number_of(key).is_some()).await
     }
 
     /// Deletes the parts that failed attempts have left at the number of a stored entry.
