@@ -14,6 +14,7 @@ const ALTER: Versions = Versions::new(0, 1);
 /// Kafka's `AlterConfigOp`.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
+const APPEND: i8 = 2;
 
 #[derive(Clone, Debug)]
 pub enum Resource {
@@ -110,12 +111,27 @@ pub async fn alter(
     changes: &[(Resource, Vec<Change>)],
     validate_only: bool,
 ) -> Result<(), OperationError> {
+    send_changes(cluster, changes, SET, validate_only).await
+}
+
+/// Adds the items of a value to a list. Unlike a read and a write, that keeps the items which another client adds meanwhile.
+pub async fn append(cluster: &Cluster, resource: Resource, change: Change) -> Result<(), OperationError> {
+    send_changes(cluster, &[(resource, vec![change])], APPEND, false).await
+}
+
+/// `operation` applies to the changes that have a value.
+async fn send_changes(
+    cluster: &Cluster,
+    changes: &[(Resource, Vec<Change>)],
+    operation: i8,
+    validate_only: bool,
+) -> Result<(), OperationError> {
     let Some((first, _)) = changes.first() else { return Ok(()) };
     let resources = changes.iter().map(|(resource, changes)| {
         let configs = changes.iter().map(|Change { name, value }| {
             message!(AlterableConfig {
                 name: name.as_str().into(),
-                config_operation: if value.is_some() { SET } else { DELETE },
+                config_operation: if value.is_some() { operation } else { DELETE },
                 value: value.as_deref().map(Into::into),
             })
         });

@@ -70,3 +70,29 @@ def a_node_with_one_cordoned_and_one_offline_disk_is_noted(cx):
     wait_for_problem(cx, "NODE_CORDONED")
     first.rename(cx.directory / "also-away")
     eventually(lambda: "NODE_CORDONED" not in problems(cx), "a node without disks is not cordoned")
+
+
+@case(**OWN)
+def the_command_sets_a_lifted_cordon_again(cx):
+    node = cx.new_broker("node")
+    topic, placed, (_, second) = start_with_records(cx, node, "data", "second")
+    produce_all(cx.producer(), topic, [(None, os.urandom(500_000))] * 4, partition=placed["second"][-1])
+    configure(cx, f"{RATE}=1000")
+    with ThreadPoolExecutor() as pool:
+        ended = pool.submit(commands.run, cx, "cluster", "empty-disk", "--node", 1, second, "--timeout", "60s", timeout_s=90)
+        eventually(lambda: set(layout(node, topic)["data"]) & set(placed["second"]), "a replica moves")
+        commands.run(cx, "setting", "unset", "--broker", 1, "cordoned.log.dirs")
+        configure(cx, f"{RATE}=1000000000")
+        assert "is cordoned and has no replicas" in ended.result().out, ended.result()
+    assert str(second) in commands.run(cx, "setting", "list", "--broker", 1).out
+
+
+@case(**OWN)
+def two_commands_empty_two_disks_of_a_node_at_once(cx):
+    node = cx.new_broker("node")
+    topic, _, (_, *emptied) = start_with_records(cx, node, "data", "second", "third")
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda path: commands.run(cx, "cluster", "empty-disk", "--node", 1, path, "--timeout", "60s", code=None, timeout_s=90), emptied))
+    equal([layout(node, topic)[path.name] for path in emptied], [[], []])
+    listed = commands.run(cx, "setting", "list", "--broker", 1).out
+    assert all(str(path) in listed for path in emptied), listed

@@ -78,6 +78,8 @@ struct Emptying<'a> {
     cluster: &'a Cluster,
     name: String,
     has_cordoned: bool,
+    /// The node has shown the cordon since the command last set it.
+    was_cordoned: bool,
     /// The accepted requests for each replica.
     requests: BTreeMap<PartitionId, u32>,
     /// The directories that have refused a replica, as for lack of space.
@@ -99,6 +101,7 @@ async fn empty(arguments: &EmptyDiskArguments, cluster: &Cluster) -> Result<Exit
         cluster,
         name: format!("{} of node {}", arguments.directory.display(), arguments.node),
         has_cordoned: false,
+        was_cordoned: false,
         requests: BTreeMap::new(),
         refusals: Refusals::new(),
         seen: BTreeSet::new(),
@@ -163,6 +166,7 @@ impl Emptying<'_> {
             return Err(Failure::new(problem, Exit::Refused));
         }
         if source.is_cordoned {
+            self.was_cordoned = true;
             let mut unasked = left.clone();
             others.flat_map(|other| replicas(other, true)).for_each(|(moving, _)| _ = unasked.remove(&moving));
             // The check after the moves reports disks that do not answer.
@@ -181,8 +185,13 @@ impl Emptying<'_> {
                 return Err(Failure::new(problem, Exit::Refused));
             }
             self.show(&left, directories.iter().find(|other| other.error_code != 0)).await;
-        } else if !self.has_cordoned {
-            cordon(cluster, node, &source.log_dir).await?;
+        } else if cordon(cluster, node, &source.log_dir).await? {
+            if std::mem::take(&mut self.was_cordoned) {
+                print::remark(&format!(
+                    "note: another client has lifted the cordon of {}, so this command sets it again",
+                    self.name
+                ));
+            }
             self.has_cordoned = true;
         }
         Ok(false)
@@ -384,17 +393,21 @@ fn replicas(directory: &DescribeLogDirsResult, are_future: bool) -> Replicas {
     found
 }
 
-/// Adds the directory to those that are cordoned on its node.
-async fn cordon(cluster: &Cluster, node: i32, path: &str) -> Result<(), Failure> {
+/// Adds the directory to those that are cordoned on its node. Returns false if the setting has it, and the node has yet to apply that.
+async fn cordon(cluster: &Cluster, node: i32, path: &str) -> Result<bool, Failure> {
     if path.contains(',') {
         let problem = Problem::error(Code::Argument, format!("{CORDONED} cannot name a directory that has a comma"));
         return Err(Failure::new(problem.fix("mount the disk at another path"), Exit::Refused));
     }
     let described = settings::describe(cluster, &[Resource::Broker(node)], Some(CORDONED)).await?;
     let before = described.into_values().flatten().find_map(|config| config.value).filter(|value| !value.is_empty());
+    if before.iter().flat_map(|before| before.split(',')).any(|listed| [path, "*"].contains(&listed.trim())) {
+        return Ok(false);
+    }
+    // The node's own setting replaces the list of the cluster or the file.
     let value = Some(before.map_or_else(|| path.to_owned(), |before| format!("{before},{path}")));
-    let changes = [(Resource::Broker(node), vec![Change { name: CORDONED.to_owned(), value }])];
-    Ok(settings::alter(cluster, &changes, false).await?)
+    settings::append(cluster, Resource::Broker(node), Change { name: CORDONED.to_owned(), value }).await?;
+    Ok(true)
 }
 
 impl<'a> Target<'a> {

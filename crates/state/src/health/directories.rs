@@ -136,7 +136,7 @@ impl Examination {
             severity: Severity::Note,
             code: "NODE_CORDONED",
             title: format!(
-                "all directories of node {node} are cordoned: a topic that needs this node cannot be created"
+                "all online directories of node {node} are cordoned: a topic that needs this node cannot be created"
             ),
             fix: format!(
                 "when its disks may take replicas again: chronik-server setting unset --broker {node} cordoned.log.dirs"
