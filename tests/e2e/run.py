@@ -2,7 +2,7 @@
 
 Called by `cargo xtask test`, which prepares everything that the environment variables name:
 E2E_SERVER, E2E_KAFKA_JARS, E2E_GO_CASES, E2E_NODE_MODULES, E2E_TOXIPROXY, and for cases with `@needs` E2E_CONSOLE_TOOLS, E2E_HELM, E2E_PACKAGES,
-E2E_DEBEZIUM, E2E_ICEBERG, E2E_OLD_KAFKA, E2E_POSTGRESQL and E2E_REGISTRIES.
+E2E_DEBEZIUM, E2E_FAKETIME, E2E_ICEBERG, E2E_OLD_KAFKA, E2E_POSTGRESQL and E2E_REGISTRIES.
 """
 
 import argparse

@@ -42,6 +42,7 @@ pub(crate) fn tool(name: &str, server: &Path) -> Result<Option<(&'static str, Os
         "docker" => engine_programs("E2E_DOCKER", name),
         "kubernetes" => engine_programs("E2E_KUBERNETES", name),
         "testcontainers" => engine_programs("E2E_TESTCONTAINERS", name),
+        "faketime" => Ok(Some(("E2E_FAKETIME", toolchain::faketime_library()?.into()))),
         "helm" => Ok(Some(("E2E_HELM", helm()?.into()))),
         "iceberg" => Ok(Some(("E2E_ICEBERG", iceberg()?.into()))),
         "old-kafka" => Ok(Some(("E2E_OLD_KAFKA", old_kafka()?.into()))),

@@ -150,6 +150,19 @@ pub(crate) fn require_kcat() -> Result<()> {
     provide(&[KCAT])
 }
 
+/// Provides the library that gives a process a wrong date, and returns its path.
+pub(crate) fn faketime_library() -> Result<String> {
+    const FAKETIME: Tool = Tool {
+        program: "faketime",
+        probe: &["--version"],
+        needed_for: "the cases with a wrong date",
+        debian_package: "faketime",
+    };
+    provide(&[FAKETIME])?;
+    let printed = Command::new(FAKETIME.program).args(["-m", "now", "printenv", "LD_PRELOAD"]).output()?;
+    Ok(String::from_utf8(printed.stdout)?.trim().to_owned())
+}
+
 /// A minimal toolchain has neither rustfmt nor clippy.
 fn rust_components() -> Result<()> {
     if ["fmt", "clippy"].iter().all(|command| succeeds(cargo().args([command, "--version"]))) {

@@ -1,17 +1,16 @@
 """The age of the continuous backup is that of a point that restores: with damage, outages, strict buckets and wrong clocks."""
 
-import glob
 import io
 import time
 
-from harness import commands, http
+from harness import clocks, commands, http
 from harness.backups import fill, records
 from harness.commands import DENIED
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines, restored_values, set_variables, start_with_base, topic_values
 from harness.node_log import wait_for_log
 from harness.records import produce_all
-from harness.registry import Skipped, breadth, case
+from harness.registry import breadth, case, needs
 from harness.store import S3, Directory, Proxy, refusing
 
 
@@ -198,15 +197,13 @@ def the_check_of_a_store_asks_for_a_missing_key(cx):
 
 
 @breadth
+@needs("faketime")
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def a_wrong_clock_expires_nothing_and_hides_no_point(cx):
-    libraries = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-    if not libraries:
-        raise Skipped("libfaketime is not installed")
     journal, points = Journal(cx, Directory(cx), base_interval="1s"), {}
     node = cx.broker
     for offset in None, "+8d", None, "-8d", None:
-        wrong = {"LD_PRELOAD": libraries[0], "FAKETIME": offset, "DONT_FAKE_MONOTONIC": "1"}
+        wrong = {"LD_PRELOAD": clocks.library(), "FAKETIME": offset, "DONT_FAKE_MONOTONIC": "1"}
         set_variables(node, **(wrong if offset else {}))
         journal.start()
         if not points:

@@ -1,17 +1,16 @@
 """The writer of a journal keeps the point that another cluster is restoring."""
 
-import glob
 import os
 import re
 import subprocess
 import time
 
-from harness import commands
+from harness import clocks, commands
 from harness.backups import Backups
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines, set_variables, start_with_base, topic_values
 from harness.links import Site
-from harness.registry import Skipped, breadth, case
+from harness.registry import breadth, case, needs
 from harness.store import S3, Directory
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 300}
@@ -73,11 +72,10 @@ def the_pin_of_an_abandoned_restore_is_reported_and_ends_after_a_day(cx):
 
 
 @breadth
+@needs("faketime")
 @case(**OWN)
 def a_writer_whose_date_is_ahead_keeps_a_pin(cx):
-    if not (libraries := glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")):
-        raise Skipped("libfaketime is not installed")
-    variables = {"LD_PRELOAD": libraries[0], "FAKETIME": "+2d", "NO_FAKE_STAT": 1}
+    variables = {"LD_PRELOAD": clocks.library(), "FAKETIME": "+2d", "NO_FAKE_STAT": 1}
     journal, other, restore = interrupted_restore(cx, lambda: set_variables(cx.broker, **variables))
     wait_for_bases(cx, journal.store, lambda seen: len(seen) > 8, "bases follow")
     Backups(other, journal.store)(*restore)

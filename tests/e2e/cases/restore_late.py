@@ -1,15 +1,14 @@
 """A restore comes after the journal has ended, or after its points have expired, and says what it may lack."""
 
-import glob
 import re
 import time
 
-from harness import commands
+from harness import clocks, commands
 from harness.backups import destroy
 from harness.commands import INCOMPLETE, REFUSED
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines, restored_values, set_variables, start_with_base, topic_values
-from harness.registry import Skipped, breadth, case
+from harness.registry import breadth, case, needs
 from harness.store import Directory
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 300}
@@ -32,12 +31,10 @@ def a_cluster_that_has_run_without_its_journal_gets_no_complete_restore(cx):
 
 def start_with_clock(cx, first_hour=0, **keys):
     """Returns a journal, and a function that sets the node's clock so many hours ahead and waits for a base. It writes to `busy`."""
-    libraries, clock = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1"), cx.directory / "clock"
-    if not libraries:
-        raise Skipped("libfaketime is not installed")
+    clock = cx.directory / "clock"
     journal = Journal(cx, Directory(cx), **keys)
     clock.write_text(f"{first_hour:+}h\n")
-    set_variables(cx.broker, LD_PRELOAD=libraries[0], FAKETIME_TIMESTAMP_FILE=clock, FAKETIME_CACHE_DURATION=1)
+    set_variables(cx.broker, LD_PRELOAD=clocks.library(), FAKETIME_TIMESTAMP_FILE=clock, FAKETIME_CACHE_DURATION=1)
 
     def next_base(hours):
         before = set(journal.store.keys("backups/manifests/"))
@@ -53,6 +50,7 @@ def wait_for_expiry(journal, topic):
 
 
 @breadth
+@needs("faketime")
 @case(**OWN)
 def deleted_topics_are_named_after_their_points_have_expired(cx):
     journal, next_base = start_with_clock(cx)
@@ -84,6 +82,7 @@ def deleted_topics_are_named_after_their_points_have_expired(cx):
 
 
 @breadth
+@needs("faketime")
 @case(**OWN)
 def a_late_restore_offers_only_bases_with_its_topic_also_after_a_takeover(cx):
     journal, next_base = start_with_clock(cx, -62, restore_if_empty=True)

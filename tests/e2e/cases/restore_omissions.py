@@ -1,6 +1,5 @@
 """A restore names the topics and records that it leaves out, and neither a takeover nor an empty store ends a backup unseen."""
 
-import glob
 import os
 import re
 import subprocess
@@ -8,14 +7,14 @@ import time
 
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import OffsetSpec
-from harness import commands, transactions
+from harness import clocks, commands, transactions
 from harness.backups import Backups, destroy
 from harness.commands import INCOMPLETE, REFUSED
 from harness.context import equal, eventually
 from harness.journal import PAUSE_GAP, Journal, produce_lines, restored_values, topic_values
 from harness.levels import set_level
 from harness.records import produce_all
-from harness.registry import Skipped, breadth, case
+from harness.registry import breadth, case, needs
 from harness.schema_registry import Registry, avro
 from harness.starts import refuses_to_start, switch_to
 from harness.store import S3, Directory
@@ -88,15 +87,12 @@ def below_level_13_a_deleted_topic_is_not_known_to_be_whole(cx):
 
 
 @breadth
+@needs("faketime")
 @case(fresh=True, only_chronik=True)
 def a_backup_from_a_wrong_clock_is_judged_by_its_offsets(cx):
-    libraries = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-    if not libraries:
-        raise Skipped("libfaketime is not installed")
     journal = start_with_orders(cx)
-    clock = {"LD_PRELOAD": libraries[0], "FAKETIME": "+2h", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
     command = [os.environ["E2E_SERVER"], "backup", "create", "-c", journal.backups.file, "-b", cx.bootstrap]
-    subprocess.run(command, env=os.environ | clock, check=True, capture_output=True, timeout=100)
+    subprocess.run(command, env=os.environ | clocks.shifted("+2h"), check=True, capture_output=True, timeout=100)
     produce_lines(cx, "orders", "b")
     equal(restored_values(cx, journal, "orders"), ["a", "b"])
     cx.broker.kill()
@@ -105,16 +101,13 @@ def a_backup_from_a_wrong_clock_is_judged_by_its_offsets(cx):
 
 
 @breadth
+@needs("faketime")
 @case(fresh=True, only_chronik=True)
 def a_backup_with_a_later_time_and_fewer_records_is_named(cx):
-    libraries = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-    if not libraries:
-        raise Skipped("libfaketime is not installed")
     backups = Backups(cx, Directory(cx))
     produce_lines(cx, cx.topic(name="orders"), "a")
-    clock = {"LD_PRELOAD": libraries[0], "FAKETIME": "+2h", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
     command = [os.environ["E2E_SERVER"], "backup", "create", "-c", backups.file, "-b", cx.bootstrap]
-    subprocess.run(command, env=os.environ | clock, check=True, capture_output=True, timeout=100)
+    subprocess.run(command, env=os.environ | clocks.shifted("+2h"), check=True, capture_output=True, timeout=100)
     produce_lines(cx, "orders", "b")
     assert f"add --backup {backups('create')['backup']}" in backups.run("restore", "--prefix", "copy.").error
 

@@ -11,6 +11,7 @@ TOOLS = {
     "browser": "E2E_CONSOLE_TOOLS",
     "debezium": "E2E_DEBEZIUM",
     "docker": "E2E_DOCKER",
+    "faketime": "E2E_FAKETIME",
     "helm": "E2E_HELM",
     "iceberg": "E2E_ICEBERG",
     "kubernetes": "E2E_KUBERNETES",
