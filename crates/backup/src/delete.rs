@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::backup::expired_backups;
+use chronik_state::clock::is_ahead;
 use chronik_tier::backup::{BackupError, Inventory, Purpose, Repository, Summary};
 use chronik_units::text::harmless;
 use chronik_units::time::now_ms;
@@ -22,8 +23,6 @@ mod pins;
 mod policies;
 mod stored_chunks;
 mod whole_copies;
-
-const CLOCK_SKEW_MS_MAX: i64 = 60_000;
 
 /// The backups that a command is to delete.
 pub struct Choice {
@@ -148,8 +147,7 @@ pub async fn expired(
         summaries.retain(|summary| !is_base(summary));
     }
     // A backup from a clock that was ahead must not count as the newest, and displace the real ones.
-    let latest_ms = now_ms() + CLOCK_SKEW_MS_MAX;
-    for Summary { id, .. } in summaries.extract_if(.., |summary| summary.point_ms > latest_ms) {
+    for Summary { id, .. } in summaries.extract_if(.., |summary| is_ahead(summary.point_ms, now_ms())) {
         observer.remark(&harmless(&format!(
             "warning: backup {id} stays, because its time lies in the future, and a restore takes it for the newest. Correct this \
              machine's clock, or run `backup delete {id}`"

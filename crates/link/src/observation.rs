@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use chronik_state::clock::is_ahead;
 use chronik_state::ids::{LeaderEpoch, Offset, TimestampMs};
 use chronik_state::link::MirrorPartition;
 use chronik_wire::links::{Cause, PartitionState, Trouble};
@@ -55,7 +56,8 @@ pub(crate) fn state(
     let source_end = observed.and_then(|observed| observed.source_end);
     let keeps_up =
         source_end.is_some_and(|(end, answered_ms)| end <= high_watermark && now_ms - answered_ms < SILENCE_MS);
-    let reached_ms = observed.map_or(0, |observed| observed.reached_ms).max(stored.reached_ms());
+    let reached = [observed.map_or(0, |observed| observed.reached_ms), stored.reached_ms()];
+    let reached_ms = reached.into_iter().filter(|time_ms| !is_ahead(*time_ms, now_ms)).max().unwrap_or(0);
     let troubles =
         stored_trouble(stored, index).into_iter().chain(observed.and_then(|observed| observed.trouble(index, now_ms)));
     let mut worst = troubles.min_by_key(Trouble::cause);

@@ -8,6 +8,7 @@ extern crate alloc;
 pub mod access;
 pub mod backup;
 pub mod clients;
+pub mod clock;
 pub mod discovery;
 pub mod disk;
 pub mod fetch_session;

@@ -51,13 +51,21 @@ impl OpenTable<'_> {
 }
 
 impl Tables {
-    /// Returns whether a deletion would leave the files of a table: they lie at a former `tables.url`, or another cluster may
-    /// need them. Returns `None` while the table is switched on, and if its store or its topic cannot be read.
+    /// Returns whether a deletion would leave the files of a table: they lie at a former `tables.url`, the store does not show
+    /// them, or another cluster may need them. Returns `None` while the table is switched on, and if its store or its topic cannot be read.
     pub async fn deletion_keeps_files(&self, name: &str) -> Option<bool> {
         let record = self.record(name).filter(|_| !self.handles.metadata.image().tables().is_enabled(name))?;
         let (catalog, head) = (self.catalog(&self.catalog_of_readers).ok()?, &record.head);
         if head.sequence > 0 && catalog.warehouse().key_of(&head.metadata_location).is_err() {
             return Some(true);
+        }
+        // A directory may be a mount point without its disk. A deletion under way may have taken all files.
+        if head.sequence > 0 && record.phase != Phase::Deleting {
+            let store = catalog.warehouse().store();
+            let lacks = async |directory: &str| store.list(directory).await.ok().map(|objects| objects.is_empty());
+            if lacks(&format!("{}/metadata", head.directory)).await? && lacks(&head.directory).await? {
+                return Some(true);
+            }
         }
         has_other_history(self, catalog, name, &record).await.ok()
     }

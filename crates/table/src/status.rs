@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use chronik_client::OffsetQuery;
 use chronik_runtime::clock::now_ms;
+use chronik_state::clock::is_ahead;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Image;
 use chronik_state::table::{KeyScope, Kind, OpenFlaws, Phase, Table, TableSettings, Totals};
+use chronik_units::time::rfc3339;
 use futures_util::future::{join, join_all};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -150,11 +152,16 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
     let flaws = || flaws(&table, image.open_table_flaws(name), settings?.key_scope).filter(|_| state == "running");
     let has_namesake = own_topic.is_none() && image.topic(name).is_some_and(|topic| !table.has_original_of(topic));
     let while_off = || flaws_while_off(&table, stale_rows, has_namesake).filter(|_| state == "off");
+    let for_readers = head
+        .filter(|_| ["running", "off"].contains(&state))
+        .into_iter()
+        .flat_map(|head| wrong_dates(head.committed_ms).into_iter().chain(cut_location(&head.metadata_location)));
+    let remarks = trouble.or_else(flaws).or_else(while_off).into_iter().chain(for_readers);
     Some(TableStatus {
         topic: name.to_owned(),
         mode: if mode.is_upsert() { "upsert" } else { "append" },
         state,
-        reason: trouble.or_else(flaws).or_else(while_off),
+        reason: remarks.reduce(|text, next| format!("{text}. Also, {next}")),
         writer,
         location: head.and_then(|head| Some(head.metadata_location.rsplit_once("/metadata/")?.0.to_owned())),
         metadata_location: head.map(|head| head.metadata_location.clone()),
@@ -176,6 +183,26 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
             .topic(name)
             .is_some_and(|topic| head.is_some() && topic.id != table.head.topic_id && !table.has_original_of(topic)),
     })
+}
+
+/// Iceberg's readers refuse times that go back, so each later snapshot repeats that of a clock that was ahead.
+fn wrong_dates(committed_ms: i64) -> Option<String> {
+    is_ahead(committed_ms, now_ms()).then(|| {
+        format!(
+            "the newest snapshot has the time {}, which lies in the future. Until then, a query as of a time misses rows, and \
+             snapshots do not expire by their age. Check the clocks of the nodes. `table rebuild` gives the table their time",
+            rfc3339(committed_ms)
+        )
+    })
+}
+
+/// Iceberg's locations escape nothing, and some readers parse them as URLs.
+fn cut_location(location: &str) -> Option<String> {
+    let delimiter = location.chars().find(|letter| ['#', '?'].contains(letter))?;
+    Some(format!(
+        "PyIceberg cannot read the table, because it cuts the location at `{delimiter}`. Set `tables.url` to a path without `#` and \
+         `?`, and run `table rebuild`"
+    ))
 }
 
 /// Describes how a running table differs from its topic. Bad and stale rows stay in the text after they were acknowledged.

@@ -45,3 +45,25 @@ def a_table_that_could_not_catch_up_reports_the_deletion_of_its_topic(cx):
     resume(node, topic)
     send(cx, cx.topic(name=topic), [(None, "of a namesake")])
     assert "lacks records" not in commands.run(cx, "topic", "delete", topic, "--yes").error
+
+
+@case(**OWN)
+def a_deletion_does_not_claim_files_that_the_store_does_not_show(cx):
+    (lake := cx.directory.resolve() / "lake").mkdir()
+    node = single_node(cx, url=f"file://{lake}")
+    send(cx, topic := cx.topic(configs=HOURLY | {"chronik.table.interval.ms": "50"}), [(None, "value")])
+    location = until(node, topic, rows=1)["location"]
+    commands.run(cx, "topic", "set", topic, "chronik.table=none")
+    node.stop()
+    lake.rename(lake.with_name("unmounted"))
+    lake.mkdir()
+    node.start()
+    deletion = commands.run(cx, "table", "delete", topic, "--yes", "--http", f"127.0.0.1:{node.http_port}")
+    assert "files kept" in deletion.out and location in deletion.error, deletion
+
+
+@case(**OWN)
+def a_table_names_a_path_that_a_reader_would_cut(cx):
+    node = cx.use(cx.new_broker("C#")).start()
+    send(cx, topic := cx.topic(configs=HOURLY | {"chronik.table.interval.ms": "50"}), [(None, "value")])
+    assert "cuts the location at `#`" in until(node, topic, state="running", rows=1)["reason"]

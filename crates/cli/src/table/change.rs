@@ -73,8 +73,8 @@ impl Change {
         let exit = if arguments.no_wait { Exit::Done } else { self.wait(client, arguments, &before).await? };
         if keeps_files {
             print::remark(&format!(
-                "warning: the files in {} stay, because they lie outside `tables.url` or have rows that this cluster lacks. \
-                 Delete them, and the table in an external catalog, if no other cluster needs them",
+                "warning: any files in {} stay, because they lie outside `tables.url`, have rows that this cluster lacks, or are \
+                 absent from the store, as after a failed mount. Delete them, and the table in an external catalog, if no other cluster needs them",
                 cell(&before["location"])
             ));
         }

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::mirror::{Mark, MirrorPartition};
+use crate::clock::is_ahead;
 use crate::ids::{LeaderEpoch, OFFSET_MAX, Offset, TimestampMs};
 use crate::partition::compaction::{Expiry, RetentionWatch, UNWATCHED_MS_MAX};
 use crate::partition::epochs::EpochEnd;
@@ -245,20 +246,21 @@ impl Copier {
             self.source_start = 0;
             return Plan::Append(Vec::new());
         }
+        self.forget_times_ahead(now_ms);
         self.note_source_end(log, fetched);
         let layout = match Layout::of(self.leader_epoch, log.end_offset, fetched) {
             Ok(layout) => layout,
             Err(offset) => return Plan::Impossible(offset),
         };
-        let mut next = stored.clone();
+        let mut next = stored.as_of(now_ms);
         if fetched.offset > log.end_offset.max(stored.missed_until) && upheld(Rule::MissedOffsetsAreReported) {
             // The records that were gone before the first fetch are no loss.
             let missed = fetched.offset - log.end_offset.max(stored.missed_until);
             next.missed_offsets = next.missed_offsets.saturating_add(if stored.complete_ms > 0 { missed } else { 0 });
             next.missed_until = fetched.offset;
         }
-        let reached_ms = self.reached_ms(stored);
-        let complete_ms = stored.complete_ms.max(self.empty_ms).max(reached_ms).max(1);
+        let reached_ms = self.reached_ms(&next);
+        let complete_ms = next.complete_ms.max(self.empty_ms).max(reached_ms).max(1);
         // A first copy meets gaps of any age, so they are no sign of compaction during a pause.
         let pause_ms_max = if reached_ms == 0 { i64::MAX } else { UNWATCHED_MS_MAX };
         let lowest_ms = self.retention.note(tombstones_ms, complete_ms, pause_ms_max, now_ms);
@@ -284,6 +286,13 @@ impl Copier {
             return Plan::Commit(self.propose(next));
         }
         Plan::Append(layout.writes)
+    }
+
+    fn forget_times_ahead(&mut self, now_ms: TimestampMs) {
+        self.target.take_if(|(_, time_ms)| is_ahead(*time_ms, now_ms));
+        for time_ms in [&mut self.reached_ms, &mut self.empty_ms].into_iter().filter(|it| is_ahead(**it, now_ms)) {
+            *time_ms = 0;
+        }
     }
 
     fn note_source_end(&mut self, log: LocalLog, fetched: Fetched<'_>) {

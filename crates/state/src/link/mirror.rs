@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use crate::access::acl::Acl;
 use crate::access::quota::Entity;
+use crate::clock::is_ahead;
 use crate::ids::{LeaderEpoch, LogId, Offset, TimestampMs, TopicId};
 use crate::metadata::SharedMap;
 use crate::metadata::record::Record;
@@ -143,6 +144,20 @@ impl MirrorPartition {
     /// Returns a time at which the source had no record that the copy lacks; 0 until the copy has reached an end of the source.
     pub fn reached_ms(&self) -> TimestampMs {
         self.earlier_reached_ms.unwrap_or(self.complete_ms)
+    }
+
+    /// Returns the partition without its times that [are ahead](is_ahead). The copy then counts as behind since an unknown time.
+    #[must_use]
+    pub fn as_of(&self, now_ms: TimestampMs) -> MirrorPartition {
+        if !is_ahead(self.complete_ms, now_ms) {
+            return self.clone();
+        }
+        let reached_ms = Some(self.reached_ms()).filter(|time_ms| !is_ahead(*time_ms, now_ms)).unwrap_or(0);
+        MirrorPartition {
+            complete_ms: reached_ms.max(1),
+            earlier_reached_ms: (reached_ms == 0).then_some(0),
+            ..self.clone()
+        }
     }
 
     /// Returns the mark of the last batch of a log. `last_epoch` is that of the batch, if the log still has it.

@@ -181,6 +181,8 @@ fn a_gap_is_counted_or_stops_an_upsert_table() {
         (Mode::Upsert, 0, compacted, 0, None),
         (Mode::Upsert, 0, in_copy, 99, Some(0)),
         (Mode::Upsert, 0, in_copy, 100, None),
+        (Mode::Upsert, 0, in_copy, -1_000, Some(0)),
+        (Mode::Upsert, 0, in_copy, -HOLD_MS, None),
         (Mode::Upsert, 9, compacted, 100, Some(0)),
         (Mode::Upsert, 9, compacted, HOLD_MS, None),
     ] {
