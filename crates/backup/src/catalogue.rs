@@ -15,6 +15,7 @@ use crate::error::Error;
 
 /// Ends the line of [`Summary::lacks`] for a topic that is being restored.
 const UNFINISHED: &str = "`, whose restore is not complete";
+const DELETED: &str = "` that were deleted during the backup";
 const HIDDEN: &str = "` that the user may not describe";
 
 /// The backups of a store, oldest first.
@@ -75,6 +76,16 @@ pub(crate) fn lacks_unfinished(topic: &str) -> String {
 /// Returns the topic of such a line.
 pub(crate) fn unfinished_topic(line: &str) -> Option<&str> {
     line.strip_prefix("topic `")?.strip_suffix(UNFINISHED)
+}
+
+/// Returns the line of [`Summary::lacks`] for a topic that was deleted or purged between the point and its copy.
+pub(crate) fn lacks_deleted(topic: &str) -> String {
+    format!("the records of topic `{topic}{DELETED}")
+}
+
+/// Returns the topic of such a line.
+pub(crate) fn deleted_topic(line: &str) -> Option<&str> {
+    line.strip_prefix("the records of topic `")?.strip_suffix(DELETED)
 }
 
 /// Returns the line of [`Summary::lacks`] for a name or a pattern of topics that ACLs hide.

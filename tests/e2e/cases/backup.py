@@ -278,11 +278,31 @@ def topics_change_during_a_backup(cx):
     deliver(producer, table, key="x", value="new")
     eventually(lambda: (compact(cx, cx.broker), len(records(cx, table)))[1] == 2, "the old value is gone")
     backups.store.heal()
-    equal(process.wait(60), 0)
-    equal(backups("restore", "--prefix", "r")["topics"], 3)
+    equal(process.wait(60), commands.INCOMPLETE)
+    lacks = [f"the records of topic `{topic}` that were deleted during the backup" for topic in (deleted, shortened)]
+    equal(backups("verify", code=commands.INCOMPLETE)["lacks"], lacks)
+    equal(backups("restore", first, "--prefix", "whole.")["lacks"], [])
+    restored = backups("restore", "--prefix", "r", "--skip", "groups", code=commands.INCOMPLETE)
+    equal((restored["topics"], restored["lacks"]), (3, lacks))
     equal(records(cx, f"r{shortened}"), records(cx, shortened))
     equal(records(cx, f"r{table}"), at_point, "compacted topics are read first")
     assert "overtaken the copy of `c`" in backups("list")[0]["inexact"]
+
+
+@case(fresh=True, only_chronik=True)
+def a_backup_stays_complete_if_the_deleted_records_were_due(cx):
+    backups, producer = Backups(cx, S3(cx)), cx.producer()
+    fill(cx, cx.topic(name="a"), 9)
+    purged = [cx.topic(name="b", configs={"retention.bytes": "1000000000"}), cx.topic(name="c-repartition")]
+    for topic in purged:
+        produce_all(producer, topic, [("x", "old"), ("y", "old")])
+    empty, process = cx.topic(name="d"), backups.start_held("PUT", "create")
+    for topic in purged:
+        delete_before(cx, topic, 1)
+    commands.run(cx, "topic", "delete", empty, "--yes")
+    backups.store.heal()
+    equal(process.wait(60), 0)
+    assert "overtaken the copy of `b`" in backups("list")[0]["inexact"]
 
 
 @case(fresh=True, only_chronik=True)

@@ -48,7 +48,7 @@ def a_backup_has_no_records_of_a_later_topic(cx):
     (store := cx.directory / "store").mkdir()
     for highest, code, text in (
         (WITHOUT_IDS, commands.FAILED, "its topic was deleted and created again"),
-        (IDS_IN_METADATA, commands.DONE, "topic `orders` was deleted during the backup"),
+        (IDS_IN_METADATA, INCOMPLETE, "topic `orders` was deleted during the backup"),
     ):
         proxy.highest = highest
         with ThreadPoolExecutor() as pool, proxy.holding(BACKUP_FETCH) as is_held:

@@ -18,6 +18,7 @@ use chronik_tier::backup::{CHUNK_BYTES, Inventory, Manifest, Partition, Purpose,
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::budget::Budget;
+use super::catalogue::lacks_deleted;
 use super::lease::with_lease;
 use super::options::CreateOptions;
 use super::progress::{Observer, Progress};
@@ -141,7 +142,11 @@ async fn create(
     let confirmed: Vec<Option<PartitionCopy>> = checks.buffer_unordered(parallel).try_collect().await?;
     let lost = confirmed.iter().flatten().filter(|copy| copy.has_lost_records).map(|copy| copy.source.topic);
     manifest.summary.diverges_from = earlier.warn_of_lost(lost, observer);
-    complete(&mut manifest, confirmed.into_iter().flatten().collect(), observer);
+    let deleted = complete(&mut manifest, confirmed.into_iter().flatten().collect(), observer);
+    // A deletion waits for the journal, which reports its own gaps.
+    if options.journal_id.is_none() {
+        manifest.summary.lacks.extend(deleted.iter().map(|name| lacks_deleted(name)));
+    }
     Box::pin(tombstones::check(&mut manifest, &missed, compacted_for, cluster, observer)).await;
     repository.commit(&manifest).await?;
     let unchecked_bytes = if verifies { 0 } else { reused_bytes(&manifest, &destination.inventory) };
@@ -186,25 +191,35 @@ fn reused_bytes(manifest: &Manifest, inventory: &Inventory) -> u64 {
     chunks.filter(|(key, bytes)| inventory.get(key) == Some(bytes)).map(|(_, bytes)| bytes).sum()
 }
 
-/// Enters the copied partitions, and drops the topics that were deleted meanwhile.
-fn complete(Manifest { summary, contents }: &mut Manifest, copies: Vec<PartitionCopy<'_>>, observer: &dyn Observer) {
+/// Enters the copied partitions, and drops the topics that were deleted meanwhile. Returns the names of the topics from which
+/// a client has deleted records of the point.
+fn complete(
+    Manifest { summary, contents }: &mut Manifest,
+    copies: Vec<PartitionCopy<'_>>,
+    observer: &dyn Observer,
+) -> BTreeSet<String> {
+    let purged = copies.iter().filter(|copy| copy.lacks_deleted_records);
+    let mut deleted = BTreeSet::from_iter(purged.map(|copy| copy.source.topic.name.clone()));
     let mut copied: BTreeMap<_, _> =
         copies.into_iter().map(|copy| ((copy.source.topic.id.clone(), copy.source.index), copy.partition)).collect();
     contents.topics.retain_mut(|topic| {
         let partitions = (0..topic.partitions.len() as i32).map(|index| copied.remove(&(topic.id.clone(), index)));
         let Some(partitions) = partitions.collect::<Option<Vec<_>>>() else {
             observer.remark(&format!("note: topic `{}` was deleted during the backup, and is left out", topic.name));
+            let had_records = topic.partitions.iter().any(|saved| saved.start_offset < saved.end_offset);
+            deleted.extend(had_records.then(|| topic.name.clone()));
             return false;
         };
         let bounds = |partition: &Partition| (partition.start_offset, partition.end_offset);
         if !is_registry(topic) && partitions.iter().map(bounds).ne(topic.partitions.iter().map(bounds)) {
             summary
                 .inexact
-                .get_or_insert_with(|| format!("compaction or retention has overtaken the copy of `{}`", topic.name));
+                .get_or_insert_with(|| format!("compaction or a deletion has overtaken the copy of `{}`", topic.name));
         }
         topic.partitions = partitions;
         true
     });
     summary.topics = contents.topics.len();
     summary.size_bytes = contents.topics.iter().map(Topic::size_bytes).sum();
+    deleted
 }

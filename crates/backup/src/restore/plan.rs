@@ -172,7 +172,9 @@ async fn reduce(
     let (saved, wanted) = (Patterns::new(&summary.selection), &options.transfer.topics);
     let is_wanted =
         |name: &str| Patterns::new(wanted).covers(name) || (name == SCHEMAS_TOPIC && options.restores(Part::Schemas));
-    summary.lacks.retain(|line| catalogue::unfinished_topic(line).is_none_or(is_wanted));
+    summary
+        .lacks
+        .retain(|line| catalogue::unfinished_topic(line).or(catalogue::deleted_topic(line)).is_none_or(is_wanted));
     // A backup has the named topics, so it has seen them. A journal may have lost sight of one.
     let has_seen_all = Patterns::new(wanted).are_names() && tail.adoption_number.is_none();
     let may_be_wanted = |pattern: &str| {

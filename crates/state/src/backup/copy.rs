@@ -2,6 +2,7 @@
 
 use core::ops::Range;
 
+use crate::clock::SKEW_MS_MAX;
 use crate::ids::{LeaderEpoch, Offset};
 use crate::rule::{Rule, upheld};
 
@@ -42,6 +43,22 @@ pub fn overtaken_in_mirror(suspected: Overtaken, copied: Range<Offset>, compacte
     Overtaken {
         is_inexact: suspected.is_inexact && compacted_end_offset > copied.end,
         needs_base: suspected.needs_base && compacted_end_offset > copied.start,
+    }
+}
+
+/// The limits by which a topic without compaction deletes records. `None` is no limit.
+#[derive(Clone, Copy, Debug)]
+pub struct Retention {
+    pub time_ms: Option<i64>,
+    pub size_bytes: Option<i64>,
+}
+
+impl Retention {
+    /// Returns whether these limits cannot have deleted some records, one of which has `age_ms`. Then a client has deleted them,
+    /// or has lowered a limit.
+    pub fn keeps(self, age_ms: Option<i64>) -> bool {
+        let is_young = |time_ms| age_ms.is_some_and(|age_ms| age_ms.saturating_add(SKEW_MS_MAX) < time_ms);
+        self.size_bytes.is_none() && self.time_ms.is_none_or(is_young)
     }
 }
 

@@ -144,3 +144,13 @@ fn another_backup_covers_only_its_own_offsets() {
         assert_eq!(super::uncovered(&offsets, &covered), offsets);
     }
 }
+
+#[test]
+fn retention_explains_a_deletion_unless_it_surely_keeps_the_records() {
+    let (hour, ages) = (Some(3_600_000), [Some(0), Some(3_590_000), None]);
+    let keeps = |time_ms, size_bytes| ages.map(|age_ms| super::copy::Retention { time_ms, size_bytes }.keeps(age_ms));
+    assert_eq!(
+        [keeps(None, None), keeps(hour, None), keeps(None, Some(1))],
+        [[true; 3], [true, false, false], [false; 3]]
+    );
+}
