@@ -8,6 +8,10 @@ use crate::catalog::MANIFESTS_FOLDER;
 pub(crate) const BEATS_FOLDER: &str = "writers";
 /// Follows the directory of a table in the mark of a writer.
 pub(crate) const OWNER_PREFIX: &str = "/metadata/owner-";
+/// The same in the mark of a node that keeps the table without writing it.
+pub(crate) const HOLDER_PREFIX: &str = "/metadata/holder-";
+/// The same in the mark that names a replaced table.
+pub(crate) const REPLACES_PREFIX: &str = "/metadata/replaces-";
 
 /// Leaves room for the id in a file system's 255 bytes.
 const TOPIC_CHARACTERS_MAX: usize = 200;
@@ -40,10 +44,11 @@ pub(crate) fn parse(path: &str) -> Option<(u64, u128)> {
     term.parse().ok().zip(u128::from_str_radix(id, 16).ok())
 }
 
-/// Returns whether a key in a table's directory is a file of its writer, or a version of its metadata.
+/// Returns whether a key in a table's directory is a file or a mark of a node, or a version of its metadata.
 pub(crate) fn is_own(key: &str) -> bool {
     let is_metadata = key.ends_with(".metadata.json") || key.ends_with("/metadata/version-hint.text");
-    parse(key).is_some() || is_metadata || key.contains(OWNER_PREFIX)
+    let is_mark = [OWNER_PREFIX, HOLDER_PREFIX, REPLACES_PREFIX].iter().any(|prefix| key.contains(prefix));
+    parse(key).is_some() || is_metadata || is_mark
 }
 
 /// Returns a positive id for a table or a snapshot.

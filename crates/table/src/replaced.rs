@@ -17,12 +17,10 @@ use crate::catalog::CatalogError;
 use crate::context::Context;
 use crate::error::Trouble;
 use crate::inherited;
-use crate::names;
+use crate::names::{self, REPLACES_PREFIX};
 use crate::progress;
 use crate::strangers;
 use crate::tables::address;
-
-const PREFIX: &str = "/metadata/replaces-";
 
 /// The replaced tables of one name, as its writer knows them.
 #[derive(Default)]
@@ -124,7 +122,8 @@ impl Replaced {
         }
         let store = context.catalog()?.warehouse().store();
         let objects = store.list(&format!("{}/metadata", record.head.directory)).await?;
-        if let Some(mark) = objects.iter().find(|it| it.size_bytes > 0 && id_after(&it.key, PREFIX).is_some()) {
+        if let Some(mark) = objects.iter().find(|it| it.size_bytes > 0 && id_after(&it.key, REPLACES_PREFIX).is_some())
+        {
             let (text, empty) = (store.read(&mark.key).await?, Mapping::default());
             self.next_mapping = Mapping::load(&empty.fields(), empty.last_column_id(), str::from_utf8(&text).ok()).ok();
         }
@@ -233,11 +232,14 @@ async fn delete_replaced(context: &Context, name: &str, own: &str, unmarked: &[u
 
 /// Returns the id in each mark, and its time by the clock of the store.
 fn marks_among(objects: &[Object]) -> Vec<(u64, i64)> {
-    objects.iter().filter_map(|object| id_after(&object.key, PREFIX).map(|id| (id, object.modified_ms))).collect()
+    objects
+        .iter()
+        .filter_map(|object| id_after(&object.key, REPLACES_PREFIX).map(|id| (id, object.modified_ms)))
+        .collect()
 }
 
 fn mark_of(directory: &str, id: u64) -> String {
-    format!("{directory}{PREFIX}{id:016x}")
+    format!("{directory}{REPLACES_PREFIX}{id:016x}")
 }
 
 fn id_after(key: &str, prefix: &str) -> Option<u64> {

@@ -10,10 +10,7 @@ use twox_hash::XxHash32;
 
 use crate::context::Context;
 use crate::error::Trouble;
-use crate::names::{BEATS_FOLDER, OWNER_PREFIX};
-
-/// Follows the directory of a table in the mark of a node that keeps it without writing it.
-const HOLDER_PREFIX: &str = "/metadata/holder-";
+use crate::names::{BEATS_FOLDER, HOLDER_PREFIX, OWNER_PREFIX};
 
 /// Returns the last word of this cluster's heartbeats in the store; empty before the cluster has an ID.
 pub(crate) fn cluster_word(context: &Context) -> String {

@@ -101,12 +101,17 @@ impl<'a> Lease<'a> {
         if let Some(other) = valid_keys(&objects, now_ms).find(|key| !key.starts_with(&self.prefix)) {
             return Err(BackupError::Busy(other.clone()));
         }
-        let is_old = |object: &&Object| is_lease(object.key.trim_end_matches(ENDED)) && has_expired(object, now_ms);
+        let is_old = |object: &&Object| is_of_lease(&object.key) && has_expired(object, now_ms);
         let expired = Vec::from_iter(objects.iter().filter(is_old).map(|object| object.key.clone()));
         // A backup must also work without the permission to delete.
         let _ = self.store.with_patience(Duration::ZERO).delete_all(&expired).await;
         Ok(())
     }
+}
+
+/// Returns whether a key is that of a lease, or of the mark of its end.
+pub(super) fn is_of_lease(key: &str) -> bool {
+    is_lease(key.trim_end_matches(ENDED))
 }
 
 /// Returns the time of the newest object in a listing of the leases.

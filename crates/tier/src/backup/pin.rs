@@ -84,7 +84,7 @@ impl Pin {
         store.with_patience(PATIENCE).delete(&self.key).await
     }
 
-    fn of_key(key: &str) -> Option<Pin> {
+    pub(super) fn of_key(key: &str) -> Option<Pin> {
         let (name, _) = key.strip_prefix(LEASES)?.strip_prefix(PREFIX)?.rsplit_once('.')?;
         let number = name.strip_prefix(ENTRY).and_then(|number| number.parse().ok());
         Some(Pin { source: number.map_or_else(|| Pinned::Backup(name.to_owned()), Pinned::Point), key: key.to_owned() })

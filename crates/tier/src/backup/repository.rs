@@ -7,7 +7,8 @@ use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::journal::Journal;
-use super::{BackupError, Chunk, LEASE_DURATION, Manifest, Summary, checksum};
+use super::lease::{LEASES, is_of_lease};
+use super::{BackupError, Chunk, LEASE_DURATION, Manifest, Pin, Summary, checksum};
 use crate::{ErrorKind, Store, StoreError};
 
 pub(super) const ROOT: &str = "backups";
@@ -147,6 +148,9 @@ impl Repository {
         self.store.delete_all(&unused.keys().cloned().collect::<Vec<_>>()).await?;
         self.store.delete_unfinished(DATA, LEASE_DURATION, Chunk::is_key).await?;
         self.store.delete_unfinished(MANIFESTS, LEASE_DURATION, |key| manifest_name(key).is_some_and(is_id)).await?;
+        self.store
+            .delete_unfinished(LEASES, LEASE_DURATION, |key| is_of_lease(key) || Pin::of_key(key).is_some())
+            .await?;
         Journal::new(&self.store).delete_unfinished(LEASE_DURATION).await?;
         Ok(unused)
     }

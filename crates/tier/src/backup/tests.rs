@@ -157,7 +157,14 @@ async fn a_deletion_takes_only_the_unfinished_files_of_its_own_keys() {
     let root = tempfile::tempdir().unwrap();
     let store = Store::open(&StoreConfig::new(Location::Directory(root.path().to_owned()))).unwrap();
     let chunk = Chunk { checksum: checksum(b""), ..Chunk::default() }.key(&"a".repeat(32), 0);
-    let own = [&*chunk, &journal::Journal::key(7), "backups/manifests/20261220T100000.000Z.manifest"];
+    let own = [
+        &*chunk,
+        &journal::Journal::key(7),
+        "backups/manifests/20261220T100000.000Z.manifest",
+        "backups/leases/create-0123456789abcdef",
+        "backups/leases/restore.entry.7.ab",
+        "backups/disputes/0123456789abcdef-0",
+    ];
     let foreign =
         ["backups/ci/build ", "backups/db.dump", "backups/data/a", "backups/journal/a", "backups/manifests/a"];
     let path = |key: &str| root.path().join(format!("{key}#1"));

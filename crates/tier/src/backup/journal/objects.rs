@@ -200,8 +200,16 @@ impl<'a> Journal<'a> {
         Ok(())
     }
 
-    /// Deletes the entries and parts that killed writers have begun in a directory at least `age` ago.
+    /// Deletes the objects that killed writers have begun in a directory at least `age` ago.
     pub(in crate::backup) async fn delete_unfinished(&self, age: Duration) -> Result<(), StoreError> {
+        // The names of notes and checks begin with 16 hexadecimal digits.
+        let has_id = |key: &str| {
+            let id = key.rsplit('/').next().and_then(|name| name.get(..16));
+            id.is_some_and(|id| id.bytes().all(|byte| byte.is_ascii_hexdigit()))
+        };
+        for directory in [DISPUTES, SUCCESSORS, Self::CHECK_DIRECTORY] {
+            self.store.delete_unfinished(directory, age, has_id).await?;
+        }
         self.store.delete_unfinished(JOURNAL, age, |key| number_of(key).is_some()).await
     }
 
