@@ -9,7 +9,7 @@ use std::time::Duration;
 use chronik_log::records::OwnedBatch;
 use chronik_replica::partition::Partition;
 use chronik_replica::partition::append::ProduceError;
-use chronik_runtime::clock::now_ms;
+use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_runtime::reactor::Position;
 use chronik_state::ids::{LeaderEpoch, Offset, TimestampMs};
 use chronik_state::link::{
@@ -82,7 +82,7 @@ impl PartitionCopy {
             confirmed_start: Cell::default(),
             observation: Arc::new(Mutex::new(Observation {
                 leader_epoch,
-                began_ms: now_ms(),
+                began_ms: steady_ms(),
                 ..Observation::default()
             })),
             source_leader: Cell::default(),
@@ -210,10 +210,10 @@ impl PartitionCopy {
         let (copier, mut observation) = (self.copier.borrow(), self.observation.lock());
         let stable = offsets.last_stable_offset;
         let is_held = (0..offsets.high_watermark).contains(&stable) && self.partition.log.log_end_offset() >= stable;
-        let held = observation.held.filter(|(offset, _)| *offset == stable).unwrap_or((stable, now_ms));
+        let held = observation.held.filter(|(offset, _)| *offset == stable).unwrap_or((stable, steady_ms()));
         (observation.held, observation.failure) = (is_held.then_some(held), failure);
         observation.missing_head = missing_head(self.partition.start_offset(), offsets.log_start_offset);
-        observation.source_end = Some((offsets.high_watermark, now_ms));
+        observation.source_end = Some((offsets.high_watermark, steady_ms()));
         (observation.reached_ms, observation.checked_epoch) = (copier.reached_ms(stored), copier.checked_epoch());
         report
     }

@@ -10,7 +10,7 @@ use chronik_operations::backup_query::expiries_of;
 use chronik_operations::epochs::{self, Question};
 use chronik_operations::old_kafka::{FETCH_BY_ID, FETCH_BY_NAME};
 use chronik_operations::{OperationError, check};
-use chronik_runtime::clock::now_ms;
+use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_state::link::{Report, SourceBatch, Step};
 use chronik_state::partition::epochs::EpochEnd;
 use chronik_wire::links::Cause;
@@ -285,7 +285,7 @@ impl Fetcher {
         let answered = fetches.iter().map(|work| (work, answers.get(&key(work)).copied()));
         self.take(connection, answered.filter(|(_, answer)| answer.is_some() || notes_unchanged).collect()).await?;
         if let Some(pause) = self.link.throttle(bytes, began) {
-            let until_ms = now_ms().saturating_add(pause.as_millis() as i64);
+            let until_ms = steady_ms().saturating_add(pause.as_millis() as i64);
             self.assigned().iter().for_each(|(copy, _)| copy.observation.lock().throttled_until_ms = until_ms);
             sleep(pause).await;
         }

@@ -14,7 +14,7 @@ const TRANSACTION_MS: i64 = 10_000;
 /// The longest text of a source that the status shows.
 const DETAIL_CHARACTERS_MAX: usize = 600;
 
-/// The view of the partition's leader, in one leader epoch.
+/// The view of the partition's leader, in one leader epoch. All times but `reached_ms` are those of the steady clock.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Observation {
     pub(crate) leader_epoch: LeaderEpoch,
@@ -50,16 +50,17 @@ pub(crate) fn state(
     stored: &MirrorPartition,
     observed: Option<&Observation>,
     (index, high_watermark): (i32, Offset),
-    now_ms: TimestampMs,
+    (now_ms, steady_ms): (TimestampMs, i64),
 ) -> PartitionState {
-    let since = |time_ms: TimestampMs| u64::try_from(now_ms - time_ms).unwrap_or(0);
+    let unsigned = |age_ms: i64| u64::try_from(age_ms).unwrap_or(0);
     let source_end = observed.and_then(|observed| observed.source_end);
     let keeps_up =
-        source_end.is_some_and(|(end, answered_ms)| end <= high_watermark && now_ms - answered_ms < SILENCE_MS);
+        source_end.is_some_and(|(end, answered_ms)| end <= high_watermark && steady_ms - answered_ms < SILENCE_MS);
     let reached = [observed.map_or(0, |observed| observed.reached_ms), stored.reached_ms()];
     let reached_ms = reached.into_iter().filter(|time_ms| !is_ahead(*time_ms, now_ms)).max().unwrap_or(0);
-    let troubles =
-        stored_trouble(stored, index).into_iter().chain(observed.and_then(|observed| observed.trouble(index, now_ms)));
+    let troubles = stored_trouble(stored, index)
+        .into_iter()
+        .chain(observed.and_then(|observed| observed.trouble(index, steady_ms)));
     let mut worst = troubles.min_by_key(Trouble::cause);
     if let Some(worse) = worst.as_mut().filter(|worst| stored.is_stale && worst.cause() != Cause::Stale) {
         worse.detail.push_str(MirrorPartition::ALSO_STALE);
@@ -70,9 +71,9 @@ pub(crate) fn state(
         source_end_offset: source_end.map(|(end, _)| end),
         behind_ms: match keeps_up && stored.diverged_at.is_none() {
             true => Some(0),
-            false => (reached_ms > 0).then(|| since(reached_ms)),
+            false => (reached_ms > MirrorPartition::UNKNOWN_MS).then(|| unsigned(now_ms - reached_ms)),
         },
-        silence_ms: source_end.map(|(_, answered_ms)| since(answered_ms)),
+        silence_ms: source_end.map(|(_, answered_ms)| unsigned(steady_ms - answered_ms)),
         checked_epoch: observed.and_then(|observed| observed.checked_epoch),
         missed_offsets: stored.missed_offsets,
         trouble: worst,
@@ -135,10 +136,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_corrected_date_hides_no_silent_source() {
+        let observed = Observation { source_end: Some((5, 0)), reached_ms: 900_000, ..Observation::default() };
+        let found = state(&MirrorPartition::default(), Some(&observed), (0, 5), (1_000, 3 * SILENCE_MS));
+        assert_eq!((found.behind_ms, found.trouble.map(|trouble| trouble.cause())), (None, Some(Cause::Unreachable)));
+    }
+
+    #[test]
     fn a_worse_trouble_does_not_hide_a_stale_copy() {
         let names_both = |(diverged_at, is_stale)| {
             let stored = MirrorPartition { diverged_at, is_stale, ..MirrorPartition::default() };
-            state(&stored, None, (0, 0), 0).trouble.unwrap().detail.ends_with(MirrorPartition::ALSO_STALE)
+            state(&stored, None, (0, 0), (0, 0)).trouble.unwrap().detail.ends_with(MirrorPartition::ALSO_STALE)
         };
         assert_eq!([(Some(3), true), (Some(3), false), (None, true)].map(names_both), [true, false, false]);
     }

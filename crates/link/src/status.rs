@@ -207,7 +207,8 @@ impl Links {
         let observed = progress.and_then(|progress| Some(progress.observations.lock().get(&log)?.lock().clone()));
         let observed = observed.filter(|observed| observed.leader_epoch == leader_epoch);
         let position = (log.partition, partition.high_watermark());
-        let mut state = observation::state(image.links().partition(log), observed.as_ref(), position, now_ms());
+        let mut state =
+            observation::state(image.links().partition(log), observed.as_ref(), position, (now_ms(), steady_ms()));
         if progress.is_none() {
             let detail = format!(
                 "node {} leads partition {}, and its configuration lacks the link",

@@ -47,8 +47,9 @@ pub struct TableStatus {
     pub guessed_rows: u64,
     /// Stable offsets that the table lacks; `None` unless all leaders have answered.
     pub behind_offsets: Option<u64>,
-    /// The table has all records that are older than this; `None` until it has been complete once.
+    /// The table has all records that are older than this; `None` until it has been complete once, also after a clock was ahead.
     pub behind_ms: Option<i64>,
+    pub was_complete: bool,
     pub committed_ms: Option<i64>,
     /// All rows are those of an earlier topic of this name, and the present one is no restore of it.
     pub has_earlier_topic: bool,
@@ -122,7 +123,7 @@ impl Tables {
 }
 
 fn delay_ms(status: &TableStatus, delays: &BTreeMap<String, i64>) -> Option<i64> {
-    status.behind_ms.map(|recorded_ms| delays.get(&status.topic).copied().unwrap_or(recorded_ms))
+    delays.get(&status.topic).copied().filter(|_| status.was_complete).or(status.behind_ms)
 }
 
 fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
@@ -152,6 +153,7 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
     let flaws = || flaws(&table, image.open_table_flaws(name), settings?.key_scope).filter(|_| state == "running");
     let has_namesake = own_topic.is_none() && image.topic(name).is_some_and(|topic| !table.has_original_of(topic));
     let while_off = || flaws_while_off(&table, stale_rows, has_namesake).filter(|_| state == "off");
+    let complete_ms = settings.and(head).map(|head| head.complete_ms).filter(|ms| *ms > 0);
     let for_readers = head
         .filter(|_| ["running", "off"].contains(&state))
         .into_iter()
@@ -173,10 +175,8 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
         stale_rows,
         guessed_rows: table.guessed_rows(),
         behind_offsets: None,
-        behind_ms: settings
-            .and(head)
-            .filter(|head| head.complete_ms > 0)
-            .map(|head| now_ms().saturating_sub(head.complete_ms).max(0)),
+        behind_ms: complete_ms.filter(|ms| !is_ahead(*ms, now_ms())).map(|ms| now_ms().saturating_sub(ms).max(0)),
+        was_complete: complete_ms.is_some(),
         committed_ms: head.map(|head| head.committed_ms),
         checked_ms: None,
         has_earlier_topic: image

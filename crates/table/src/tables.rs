@@ -19,6 +19,7 @@ use chronik_runtime::reactor::Reactor;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::task::spawn_local;
 use chronik_schema_store::SchemaStore;
+use chronik_state::clock::is_ahead;
 use chronik_state::ids::{BrokerId, LogId, TimestampMs};
 use chronik_state::table::{Command, Phase, Report, Table};
 use chronik_tier::{ErrorKind, Store};
@@ -239,7 +240,9 @@ impl Tables {
         if self.is_isolated() {
             return BTreeMap::new();
         }
-        self.complete_ms.lock().iter().map(|(name, ms)| (name.to_string(), (now_ms() - ms).max(0))).collect()
+        let times = self.complete_ms.lock();
+        let known = times.iter().filter(|(_, ms)| !is_ahead(**ms, now_ms()));
+        known.map(|(name, ms)| (name.to_string(), (now_ms() - ms).max(0))).collect()
     }
 
     /// Returns the catalog in `place`, which is opened at its first use.

@@ -382,8 +382,7 @@ impl Writer {
             offsets.iter().zip(&ends.offsets).all(|(offset, end)| end.as_ref().is_ok_and(|end| end >= offset))
         };
         let mut times = self.context.tables.complete_ms.lock();
-        let first_ms =
-            if record.head.complete_ms > 0 { record.head.complete_ms.min(ends.asked_ms) } else { ends.asked_ms };
+        let first_ms = if record.head.complete_ms > 0 { record.head.complete_ms } else { ends.asked_ms };
         let complete_ms = times.entry(Arc::clone(&self.name)).or_insert(first_ms);
         if has_read(&ends.high_watermarks) {
             (*complete_ms, self.awaited) = (ends.asked_ms, None);

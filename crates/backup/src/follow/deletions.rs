@@ -33,7 +33,7 @@ impl Deletions {
         for topic in stored.topics.iter().filter(|topic| !last.drained.contains(&topic.id)) {
             let id = parse_id(&topic.id);
             let copied_ms = self.0.get(&id).map_or(last.caught_up_ms, |ms| last.caught_up_ms.max(*ms));
-            let is_late = Shortfall::of(time_ms, copied_ms, interval_ms) != Shortfall::Usual;
+            let is_late = !Shortfall::is_recent(copied_ms, time_ms, interval_ms);
             if is_late && !present.contains(&id) && !counted.contains(&id) {
                 entry.gaps.push(format!("{} any records after {}", deletion_gap(&topic.name), rfc3339(copied_ms)));
             }

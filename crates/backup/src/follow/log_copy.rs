@@ -7,6 +7,7 @@ use chronik_log::records::marker_of;
 use chronik_state::backup::Markers;
 use chronik_state::backup::copy::{Overtaken, is_replaced, is_truncated, overtaken, overtaken_in_mirror};
 use chronik_state::backup::descent::is_unproven;
+use chronik_state::clock::age_ms;
 use chronik_state::partition::compaction::Expiry;
 use chronik_tier::backup::journal::{Log, LogChange};
 use chronik_units::time::now_ms;
@@ -279,7 +280,8 @@ impl<'a> LogCopy<'a> {
         let Some((caught_up_ms, retention_ms)) = self.compaction.filter(|_| is_compacted && is_wanted) else {
             return true;
         };
-        let overtaken = overtaken((next_offset > self.log.start_offset).then(|| now_ms() - caught_up_ms), retention_ms);
+        let overtaken =
+            overtaken((next_offset > self.log.start_offset).then(|| age_ms(caught_up_ms, now_ms())), retention_ms);
         if self.asks_leader {
             self.suspected = Some(overtaken);
         } else {

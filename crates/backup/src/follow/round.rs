@@ -16,6 +16,7 @@ use chronik_state::backup::copy::{base_is_doubtful, base_serves};
 use chronik_state::backup::hold::HoldBackoff;
 use chronik_state::backup::liveness::heartbeat_ms;
 use chronik_state::backup::writer::Writer;
+use chronik_state::clock::age_ms;
 use chronik_state::link::MIRROR_CONFIG;
 use chronik_state::metadata::topic_name::SHARE_GROUP_STATE;
 use chronik_state::partition::compaction::{RetentionWatch, UNWATCHED_MS_MAX};
@@ -400,7 +401,8 @@ impl<'a> Rounds<'a> {
             let mut watch = retentions.get(&id_of(topic)).copied().unwrap_or_default();
             let lowest_ms = watch.note(delete_retention_ms, entry.caught_up_ms, pause_ms_max, entry.head.time_ms);
             self.retentions.insert(id_of(topic), watch);
-            let is_outlasted = lowest_ms.is_some_and(|lowest_ms| entry.head.time_ms - entry.caught_up_ms >= lowest_ms);
+            let is_outlasted =
+                lowest_ms.is_some_and(|lowest_ms| age_ms(entry.caught_up_ms, entry.head.time_ms) >= lowest_ms);
             // A restore or a link may begin a log at any offset, and a new history owes nothing to the time before it.
             let may_be_copy = !saved.link_configs.is_empty()
                 || self.definitions.lineages.contains_key(&id_of(topic))

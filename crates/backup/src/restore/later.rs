@@ -32,7 +32,7 @@ pub(super) fn compare(
     let before: BTreeMap<&str, &Topic> = exact.contents.topics.iter().map(|topic| (&*topic.id, topic)).collect();
     let patterns = Patterns::new(wanted);
     let is_wanted = |name: &str| !patterns.choose([name.to_owned()].into_iter(), |_| false).names.is_empty();
-    let is_caught_up = Shortfall::of(newest.summary.point_ms, tail.caught_up_ms, interval_ms) == Shortfall::Usual;
+    let is_caught_up = Shortfall::is_recent(tail.caught_up_ms, newest.summary.point_ms, interval_ms);
     let [saved, changed] = [exact, newest].map(|point| state(point, &is_wanted));
     let (has_new_offsets, has_changes) = (saved.0 != changed.0, saved != changed);
     let mut later = Later { has_more: false, has_changes, has_markers: false, is_complete: true, is_last: false };

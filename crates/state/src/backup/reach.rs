@@ -1,5 +1,6 @@
 //! Decides whether a stored point may stand for the time that a restore was asked for (ADR 0083).
 
+use crate::clock::age_ms;
 use crate::ids::TimestampMs;
 
 /// Two points may lie so many intervals apart while the writer misses none.
@@ -31,6 +32,11 @@ impl Shortfall {
             Shortfall::Long
         }
     }
+
+    /// Returns whether a writer that last had all records at `caught_up_ms` has missed no point until `now_ms`.
+    pub fn is_recent(caught_up_ms: TimestampMs, now_ms: TimestampMs, interval_ms: i64) -> bool {
+        Shortfall::of(age_ms(caught_up_ms, now_ms), 0, interval_ms) == Shortfall::Usual
+    }
 }
 
 #[cfg(test)]
@@ -43,6 +49,8 @@ mod tests {
         let found = [i64::MIN, 3_000, 3_001, 12_000, 12_001].map(|wanted_ms| Shortfall::of(wanted_ms, 0, 1_000));
         assert_eq!(found, [Shortfall::Usual, Shortfall::Usual, Shortfall::Short, Shortfall::Short, Shortfall::Long]);
         assert_eq!(Shortfall::of(180_000, 0, 60_000), Shortfall::Usual);
+        let are_recent = [-4_000, -2_000, 2_000, 86_400_000].map(|time_ms| Shortfall::is_recent(time_ms, 0, 1_000));
+        assert_eq!(are_recent, [false, true, true, false]);
     }
 
     #[test]

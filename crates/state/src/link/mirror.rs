@@ -141,23 +141,20 @@ impl MirrorPartition {
     /// Ends the detail of a worse trouble of a stale copy, because `link resume` accepts both.
     pub const ALSO_STALE: &str = "; the copy may also have keys that the source has deleted";
 
+    /// Stands for a time that has passed, and is earlier than any real one.
+    pub const UNKNOWN_MS: TimestampMs = 1;
+
     /// Returns a time at which the source had no record that the copy lacks; 0 until the copy has reached an end of the source.
     pub fn reached_ms(&self) -> TimestampMs {
         self.earlier_reached_ms.unwrap_or(self.complete_ms)
     }
 
-    /// Returns the partition without its times that [are ahead](is_ahead). The copy then counts as behind since an unknown time.
+    /// Returns the partition with [`MirrorPartition::UNKNOWN_MS`] in place of its times that [are ahead](is_ahead).
     #[must_use]
     pub fn as_of(&self, now_ms: TimestampMs) -> MirrorPartition {
-        if !is_ahead(self.complete_ms, now_ms) {
-            return self.clone();
-        }
-        let reached_ms = Some(self.reached_ms()).filter(|time_ms| !is_ahead(*time_ms, now_ms)).unwrap_or(0);
-        MirrorPartition {
-            complete_ms: reached_ms.max(1),
-            earlier_reached_ms: (reached_ms == 0).then_some(0),
-            ..self.clone()
-        }
+        let known = |time_ms| if is_ahead(time_ms, now_ms) { Self::UNKNOWN_MS } else { time_ms };
+        let (complete_ms, earlier_reached_ms) = (known(self.complete_ms), self.earlier_reached_ms.map(known));
+        MirrorPartition { complete_ms, earlier_reached_ms, ..self.clone() }
     }
 
     /// Returns the mark of the last batch of a log. `last_epoch` is that of the batch, if the log still has it.

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::{Accepted, Cause, HOLD_MS, Head, Progress, Stop};
-use crate::clock::is_ahead;
+use crate::clock::age_ms;
 use crate::ids::{LeaderEpoch, Offset, TimestampMs};
 use crate::rule::{Rule, upheld};
 
@@ -106,10 +106,7 @@ impl Progress {
     /// Counts the offsets of a gap as missed. An upsert table that may lack a tombstone would keep its row for ever, and stops.
     pub fn pass_gap(&mut self, partition: usize, gap: Gap, reading: Reading) -> Result<(), Stop> {
         let Position { offset, initial_end, .. } = self.positions[partition];
-        let behind_ms = match is_ahead(self.complete_ms, reading.now_ms) {
-            true => i64::MAX,
-            false => reading.now_ms.saturating_sub(self.complete_ms),
-        };
+        let behind_ms = age_ms(self.complete_ms, reading.now_ms);
         let (missed, may_lack_tombstone) = match gap {
             Gap::Deleted(count) => (count, true),
             // These tombstones have been held since the table began.

@@ -54,7 +54,7 @@ fn a_time_from_a_clock_that_was_ahead_gives_way_to_the_next() {
     assert_eq!(answer(&mut copier, &mut stored, (0, 50, 60), 890_000), 900_000, "clocks differ a little");
     for mut copier in [copier, Copier::new(1)] {
         let mut stored = stored.clone();
-        assert_eq!(answer(&mut copier, &mut stored, (0, 50, 70), 2_000), 0);
+        assert_eq!(answer(&mut copier, &mut stored, (0, 50, 70), 2_000), MirrorPartition::UNKNOWN_MS);
         assert_eq!(answer(&mut copier, &mut stored, (0, 70, 80), 3_000), 2_000);
         assert_eq!((stored.complete_ms, stored.reached_ms()), (2_000, 2_000));
     }
@@ -111,6 +111,25 @@ fn a_gap_after_a_pause_is_stale_unless_the_source_tells_its_expiries() {
         assert!(!is_stale(5, tombstones_ms, None, 60_000), "nothing was compacted");
         assert!(!is_stale(7, tombstones_ms, Some(Expiry::default()), 60_000), "nothing has expired");
     }
+}
+
+#[test]
+fn so_is_a_gap_after_a_clock_was_ahead() {
+    let log = LocalLog { start_offset: 0, end_offset: 5, high_watermark: 5, last_epoch: Some(0) };
+    let mut stored = MirrorPartition::default();
+    answer(&mut Copier::new(0), &mut stored, (0, 5, 5), 900_000);
+    let batches = [SourceBatch { offsets: 7..8, leader_epoch: 0, is_kept: true, is_thinned: false }];
+    let fetched = Fetched {
+        offset: 5,
+        source_epoch: 0,
+        requested_ms: 60_000,
+        log_start_offset: 0,
+        high_watermark: 8,
+        batches: &batches,
+        expiry: None,
+    };
+    let plan = Copier::new(1).on_fetched(&stored, log, fetched, None, 60_000);
+    assert!(matches!(plan, Plan::Commit(next) if next.is_stale));
 }
 
 #[test]
