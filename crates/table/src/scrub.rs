@@ -12,7 +12,7 @@ use chronik_iceberg::{ManifestEntry, has_right_checksum, read_manifest, read_man
 use chronik_runtime::blocking::on_another_thread;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::TimestampMs;
-use chronik_state::table::{Kind, Reason, Report, Table};
+use chronik_state::table::{Kind, Phase, Reason, Report, Table};
 use chronik_table_rows::check_file;
 use chronik_tier::ErrorKind;
 use tokio::time::{Instant, sleep};
@@ -156,7 +156,9 @@ impl Round {
         let has_failed = self.failed_checks > 0 || self.failed_reads > 0;
         if self.pending.is_empty() {
             (self.began_ms, self.sequence, self.bytes) = (now_ms(), record.head.sequence, 0);
-            (self.pending, self.has_lost_file) = (table.files().await?, false);
+            let files = table.files().await?;
+            table.keep_published().await?;
+            (self.pending, self.has_lost_file) = (files, false);
             // A node that restarts often would never reach the last files.
             self.pending.sort_by_cached_key(|_| names::new_id());
         }
@@ -269,6 +271,16 @@ impl Scrubbed<'_> {
     /// The writer looks for lost files in a turn, and its next one may be an hour away.
     fn wake_writer(&self) {
         self.context.tables.urgent.send_modify(|names| _ = names.insert(self.name.to_owned()));
+    }
+
+    /// The store may have refused to show the last commit to readers, and no writer is left to repeat that.
+    async fn keep_published(&self) -> Result<(), Fault> {
+        let is_settled = self.context.tables.settled(self.name).is_some_and(|now| now.id == self.record.id);
+        if self.has_writer() || !is_settled || self.record.phase != Phase::Running {
+            return Ok(());
+        }
+        let published = self.catalog.keep_published(&address(self.name, self.record)).await;
+        published.map_err(|error| Fault::Unreachable(self.record.head.metadata_location.clone(), error.to_string()))
     }
 
     /// Checks the metadata file and the manifests of the current snapshot, and returns the Parquet files that a writer has added to it.

@@ -39,7 +39,7 @@ impl OpenTable<'_> {
             }
         }
         if self.progress.sequence > 0 {
-            self.catalog.keep_published(&self.loaded).await?;
+            self.catalog.keep_published(&self.loaded.address).await?;
         }
         let pause = if warehouse.url_of("").starts_with("file:") { DIRECTORY_PAUSE } else { BUCKET_PAUSE };
         Ok(Instant::now() + pause.max(began.elapsed() * PAUSE_FACTOR))

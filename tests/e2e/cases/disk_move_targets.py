@@ -92,7 +92,7 @@ def two_commands_empty_two_disks_of_a_node_at_once(cx):
     node = cx.new_broker("node")
     topic, _, (_, *emptied) = start_with_records(cx, node, "data", "second", "third")
     with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda path: commands.run(cx, "cluster", "empty-disk", "--node", 1, path, "--timeout", "60s", code=None, timeout_s=90), emptied))
+        list(pool.map(lambda path: commands.run(cx, "cluster", "empty-disk", "--node", 1, path, "--timeout", "60s", timeout_s=90), emptied))
     equal([layout(node, topic)[path.name] for path in emptied], [[], []])
     listed = commands.run(cx, "setting", "list", "--broker", 1).out
     assert all(str(path) in listed for path in emptied), listed

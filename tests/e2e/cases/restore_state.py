@@ -268,3 +268,20 @@ def a_restore_hides_no_expired_tombstone_from_a_mirror(cx):
     wait_for_round(east, west)
     west.link("resume", topic)
     west.wait_for_state(topic, "STALE")
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_restore_that_leaves_a_running_mirror_out_is_incomplete(cx):
+    east, west = linked(cx)
+    backups = Backups(west, Directory(west))
+    east.write(east.topic(name="orders"), "saved")
+    wait_until_equal(east, west, "orders")
+    backups("create")
+    for site in east, west:
+        lose(site)
+    start(east, west)
+    west.wait_for_state(east.topic(name="orders"), "COPYING")
+    [lacks] = backups("restore", code=commands.INCOMPLETE)["lacks"]
+    assert "mirror `orders`" in lacks, lacks
+    backups("restore", "orders", "--prefix", "saved.")
+    equal(west.values("saved.orders"), ["saved"])

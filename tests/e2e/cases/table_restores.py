@@ -5,6 +5,7 @@ from urllib.parse import urlparse
 
 from harness import commands, tables, transactions
 from harness.backups import Backups, destroy
+from harness.compaction import compact
 from harness.context import equal, eventually
 from harness.journal import produce_lines
 from harness.registry import breadth, case
@@ -275,3 +276,48 @@ def a_recovered_cluster_guards_a_table_that_is_switched_off(cx):
     eventually(lambda: beat.name in str(tables.status(saved.node, saved.topic)), "the deletion waits", 60)
     assert list(place.rglob("*.parquet"))
     equal([path.name for path in place.glob("metadata/holder-*")], [mark], "the marks after the last cluster has given the table up")
+
+
+@table_case
+def a_restore_asks_before_it_leaves_the_rows_of_an_earlier_topic(cx):
+    saved = Saved(cx)
+    saved.write("a", "b")
+    commands.run(cx, "topic", "delete", saved.topic, "--yes")
+    produce_lines(cx, cx.topic(name=saved.topic, configs=TABLE), "c")
+    saved.resume("earlier topic")
+    saved.check([0, 0, 1])
+    saved.save()
+    destroy(cx, [saved.node])
+    saved.node.start()
+    assert "--include tables" in saved.backups.run("restore", code=commands.REFUSED).error
+
+
+@table_case
+def a_table_without_a_writer_outlasts_a_restore_with_a_wrong_url(cx):
+    saved = Saved(cx)
+    saved.write("a")
+    commands.run(cx, "topic", "delete", saved.topic, "--yes")
+    saved.save()
+    destroy(cx, [saved.node])
+    (wrong := cx.directory.resolve() / "wrong").mkdir()
+    saved.node.tables["tables"] = {"url": f"file://{wrong}"}
+    saved.node.start()
+    saved.backups("restore", "--include", "tables")
+    saved.node.stop()
+    saved.node.tables["tables"] = {}
+    saved.node.start()
+    tables.until(saved.node, saved.topic, 60, state="off", rows=1)
+
+
+@table_case
+def a_restore_hides_no_compaction_from_an_append_table_that_was_off(cx):
+    saved = Saved(cx)
+    tables.send(cx, saved.topic, [("first", "a")])
+    tables.until(saved.node, saved.topic, state="running", rows=1)
+    commands.run(cx, "topic", "set", saved.topic, "chronik.table=none", "cleanup.policy=compact")
+    tables.send(cx, saved.topic, [("key", value) for value in "bcd"])
+    compact(cx, saved.node)
+    commands.run(cx, "topic", "set", saved.topic, "cleanup.policy=delete")
+    saved.replace(saved.save())
+    commands.run(cx, "topic", "set", saved.topic, "chronik.table=append")
+    saved.check([0, 3], missed=2)

@@ -1,8 +1,10 @@
 """A table takes the records of its last interval before it is switched off."""
 
+from pathlib import Path
+
 from confluent_kafka.admin import ConfigResource
 from harness import commands
-from harness.context import equal
+from harness.context import equal, eventually
 from harness.registry import case
 from harness.status import wait_for_problem
 from harness.tables import WAIT_S, resume, send, single_node, until
@@ -67,3 +69,14 @@ def a_table_names_a_path_that_a_reader_would_cut(cx):
     node = cx.use(cx.new_broker("C#")).start()
     send(cx, topic := cx.topic(configs=HOURLY | {"chronik.table.interval.ms": "50"}), [(None, "value")])
     assert "cuts the location at `#`" in until(node, topic, state="running", rows=1)["reason"]
+
+
+@case(**OWN)
+def the_hint_of_a_table_without_a_writer_is_repaired(cx):
+    node = single_node(cx)
+    send(cx, topic := cx.topic(configs=HOURLY | {"chronik.table.interval.ms": "50"}), [(None, "value")])
+    until(node, topic, rows=1)
+    commands.run(cx, "topic", "set", topic, "chronik.table=none")
+    newest = Path(until(node, topic, state="off")["metadata_location"].removeprefix("file://"))
+    (hint := newest.with_name("version-hint.text")).write_text("1")
+    eventually(lambda: f"v{hint.read_text()}.metadata.json" == newest.name, "readers find the last commit by the location", WAIT_S)

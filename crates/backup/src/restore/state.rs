@@ -1,9 +1,9 @@
 //! Gives the restored topics their fences, mirrors and tables back, and names those that it cannot (ADR 0083).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::links::{Action, LinkCommand, PartitionReport, SavedRecord, SavedState, TopicCommand};
-use chronik_client::{Cluster, ErrorCode};
+use chronik_client::{Cluster, ErrorCode, Topics};
 use chronik_operations::links;
 use chronik_state::backup::{LINEAGE_CONFIG, Lineage, RESTORE_CONFIG};
 use chronik_state::ids::TopicId;
@@ -12,6 +12,7 @@ use chronik_state::table::TableSettings;
 use chronik_tier::backup::{Contents, Manifest, StateRecord, Topic};
 use chronik_units::text::{harmless, listed};
 
+use super::earlier::has_records;
 use crate::catalogue::inexact_mirrors;
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
@@ -34,7 +35,7 @@ pub(super) async fn plan(
 ) -> Result<(), Error> {
     let target = server_state::ask(cluster, 0, &[]).await?.unwrap_or_default();
     if options.is_whole() {
-        leave_out_running_mirrors(contents, &target, cluster, observer).await?;
+        summary.lacks.extend(leave_out_running_mirrors(contents, &target, cluster, observer).await?);
     }
     if let Some(reason) = inexact_mirrors(&contents.topics) {
         summary.inexact.get_or_insert(reason);
@@ -91,7 +92,9 @@ pub(super) async fn plan(
         has_topic && server_state::parts_of(&record.kind).iter().all(|part| options.restores(*part))
     });
     leave_out_present_tables(contents, &target, options, cluster, observer).await?;
-    choose_tables(contents, &target, is_successor, options, observer)?;
+    let metadata = patiently(cluster, async || Ok(cluster.metadata(Topics::None).await?)).await?;
+    let is_own = metadata.cluster_id.as_ref() == Some(&summary.cluster_id);
+    choose_tables(contents, &target, (is_successor, is_own), options, observer)?;
     contents.state.records.retain(|_| target.can_restore);
     mark_mirrors(contents);
     Ok(())
@@ -153,13 +156,13 @@ fn has(target: &SavedState, kind: &str, topic: &str) -> bool {
     target.records.iter().any(|record| record.kind == kind && record.topic == topic)
 }
 
-/// A link that runs before the restore has created its mirrors anew.
+/// A link that runs before the restore has created its mirrors anew. Returns a line for those whose saved records its source may lack.
 async fn leave_out_running_mirrors(
     contents: &mut Contents,
     target: &SavedState,
     cluster: &Cluster,
     observer: &dyn Observer,
-) -> Result<(), Error> {
+) -> Result<Option<String>, Error> {
     let saved = contents.topics.iter().filter(|topic| topic.link_configs.contains_key(MIRROR_CONFIG));
     let names =
         Vec::from_iter(saved.map(|topic| topic.name.as_str()).filter(|name| has(target, SavedRecord::MIRROR, name)));
@@ -168,17 +171,29 @@ async fn leave_out_running_mirrors(
         .into_iter()
         .zip(described)
         .filter(|(_, found)| found.link_configs.contains_key(MIRROR_CONFIG) && !found.own.contains_key(RESTORE_CONFIG));
-    let running = BTreeSet::from_iter(running.map(|(name, _)| name.to_owned()));
+    let running = BTreeMap::from_iter(running.map(|(name, found)| (name.to_owned(), found.lineage)));
+    // An interrupted run may have restored it.
+    let is_lacked = |topic: &&Topic| {
+        let is_restored = |lineage: &Lineage| lineage.topic_id == TopicId(parse_id(&topic.id).to_be_bytes());
+        has_records(topic) && running.get(&topic.name).is_some_and(|lineage| !lineage.as_ref().is_some_and(is_restored))
+    };
+    let lacked = Vec::from_iter(contents.topics.iter().filter(is_lacked).map(|topic| topic.name.as_str()));
+    let line = (!lacked.is_empty()).then(|| {
+        format!(
+            "any records of {} that the link's source no longer has: restore them by name, with --prefix",
+            listed("mirror", &lacked)
+        )
+    });
     if !running.is_empty() {
-        let names = listed("mirror", &Vec::from_iter(running.iter().map(String::as_str)));
+        let names = listed("mirror", &Vec::from_iter(running.keys().map(String::as_str)));
         observer.remark(&format!(
             "warning: {names}: left out with the offsets of groups, because a link copies the source again"
         ));
     }
-    contents.topics.retain(|topic| !running.contains(&topic.name));
-    contents.groups.iter_mut().for_each(|group| group.offsets.retain(|offset| !running.contains(&offset.topic)));
+    contents.topics.retain(|topic| !running.contains_key(&topic.name));
+    contents.groups.iter_mut().for_each(|group| group.offsets.retain(|offset| !running.contains_key(&offset.topic)));
     contents.groups.retain(|group| !group.offsets.is_empty());
-    Ok(())
+    Ok(line)
 }
 
 /// The cluster keeps the tables that it has. With `--include tables`, they have to be the saved ones if these are within its reach.
@@ -206,11 +221,11 @@ async fn leave_out_present_tables(
     Ok(())
 }
 
-/// Two clusters must not write one table, so only a successor or the operator's word continues one.
+/// Two clusters must not write one table, so only a successor or the operator's word continues one. `is_own`: the backup is of this cluster.
 fn choose_tables(
     Contents { topics, state, .. }: &mut Contents,
     target: &SavedState,
-    is_successor: bool,
+    (is_successor, is_own): (bool, bool),
     options: &RestoreOptions,
     observer: &dyn Observer,
 ) -> Result<(), Error> {
@@ -219,16 +234,20 @@ fn choose_tables(
     let topic_of = |name: &str| topics.iter().find(|topic| topic.name == name);
     let is_written = |name: &str| topic_of(name).is_some_and(|topic| TableSettings::of(&topic.configs).is_some());
     let has_older_rows = |name: &str| topic_of(name).is_none_or(lacks_rows);
-    // Without its files, the table waits for `table rebuild`, and the status says so.
-    let is_restored = |name: &str| continues && (is_same_place || (is_written(name) && has_older_rows(name)));
+    // Without its files, the table waits for them or for `table rebuild`, and the status says so.
+    let may_return = |name: &str| is_written(name) || !state.tables_url.is_empty();
+    let is_restored = |name: &str| continues && (is_same_place || (may_return(name) && has_older_rows(name)));
     let left_out =
         state.records.extract_if(.., |record| record.kind == SavedRecord::TABLE && !is_restored(&record.topic));
     let left_out = Vec::from_iter(left_out.map(|record| record.topic));
     let (shorter, equal): (Vec<&str>, Vec<&str>) =
         left_out.iter().map(String::as_str).partition(|name| has_older_rows(name));
-    if !shorter.is_empty() && is_same_place && target.can_restore && options.automatic_number.is_none() {
+    // No backup shows the rows of an earlier topic of that name, or those that a past compaction has replaced.
+    let doubtful = if shorter.is_empty() && !is_own { &equal } else { &shorter };
+    if !doubtful.is_empty() && is_same_place && target.can_restore && options.automatic_number.is_none() {
+        let lacks = if shorter.is_empty() { "may lack" } else { "lacks" };
         return Err(Error::NeedsChoice {
-            what: format!("{}: the backup lacks records of which the table has rows", listed("table", &shorter)),
+            what: format!("{}: the backup {lacks} records of which the table has rows", listed("table", doubtful)),
             fix: "if the old cluster is lost, continue its tables with --include tables\n\
                   if it still runs, add --skip tables; new tables then begin with the restored records"
                 .to_owned(),

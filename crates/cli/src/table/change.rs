@@ -78,6 +78,15 @@ impl Change {
                 cell(&before["location"])
             ));
         }
+        if self == Change::Delete
+            && before.get("deletion_keeps_files").is_some_and(Json::is_null)
+            && before["location"].is_string()
+        {
+            print::remark(&format!(
+                "warning: the node could not check beforehand whether the files in {} would stay. If they must be gone, look there",
+                cell(&before["location"])
+            ));
+        }
         let result = match exit {
             Exit::Done if !arguments.no_wait && keeps_files => "given up, files kept",
             Exit::Done if !arguments.no_wait => result,

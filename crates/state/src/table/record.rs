@@ -42,7 +42,7 @@ pub struct Table {
     pub acknowledged_offsets: u64,
     /// An operator has acknowledged the wrong rows of the snapshots up to this one. 0 below level 13.
     pub acknowledged_sequence: i64,
-    /// An operator has switched this upsert table off since it last had all records. Compaction has not waited for it meanwhile.
+    /// An operator has switched this table off since it last had all records. Compaction has not waited for it meanwhile.
     pub was_off: bool,
     pub head: Head,
 }

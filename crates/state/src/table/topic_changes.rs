@@ -109,7 +109,7 @@ impl Controller {
     /// Without this mark, the writer takes the gaps of this cluster's compaction for those of a link or a restore.
     fn mark_as_off(&self, name: &str) -> Option<Record> {
         let tables = self.image().tables();
-        let table = tables.table(name).filter(|table| table.head.mode.is_upsert() && table.head.complete_ms > 0)?;
+        let table = tables.table(name).filter(|table| table.head.complete_ms > 0)?;
         (tables.is_enabled(name) && table.phase != Phase::Deleting && !table.was_off).then(|| {
             let table = Table { was_off: true, ..Table::clone(table) };
             Record::Table(TableRecord { name: name.into(), table: Some(table.into()) })

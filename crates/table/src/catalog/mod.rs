@@ -98,10 +98,10 @@ impl Catalog {
     }
 
     /// Publishes an accepted version again if these readers would get an older one, or none.
-    pub async fn keep_published(&self, table: &LoadedTable) -> Result<(), CatalogError> {
+    pub async fn keep_published(&self, address: &TableAddress) -> Result<(), CatalogError> {
         match self.external {
             Some(_) => Ok(()),
-            None => built_in::repair_hint(&self.warehouse, &table.address).await,
+            None => built_in::repair_hint(&self.warehouse, address).await,
         }
     }
 
