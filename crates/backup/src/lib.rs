@@ -18,6 +18,7 @@ mod access;
 mod budget;
 pub mod catalogue;
 pub mod chain;
+mod clocks;
 mod configs;
 pub mod create;
 pub mod delete;

@@ -50,6 +50,8 @@ pub struct RestoreOptions {
     pub until_ms: Option<i64>,
     /// That time as the operator wrote it. The same text continues an interrupted restore, also if it is relative.
     pub until_text: Option<String>,
+    /// How far the clock that dates the points is ahead of this machine's. The restore finds that itself.
+    pub clock_offset_ms: i64,
     /// Accepts a point that is not exact.
     pub newest: bool,
     /// The entry that a node restores at its start.
@@ -120,6 +122,11 @@ impl Part {
 }
 
 impl RestoreOptions {
+    /// Returns the present by the clock that dates the points.
+    pub(crate) fn now_ms(&self) -> i64 {
+        chronik_units::time::now_ms().saturating_add(self.clock_offset_ms)
+    }
+
     /// The restore of a single topic must not bring back a deleted user or permission unasked.
     pub(super) fn restores(&self, part: Part) -> bool {
         let is_of_topics = matches!(part, Part::Groups | Part::Links);

@@ -50,6 +50,14 @@ pub async fn journal_status_of(cluster: &Cluster, node_id: i32) -> Option<Journa
     ask(cluster, To::Broker(node_id), status_query()).await.ok()?.ok()?.status
 }
 
+/// Returns how far the clock of a node is at least ahead of this machine's, or behind it if negative. Returns none if the broker
+/// does not tell its time, or the user may not describe the cluster.
+pub async fn clock_offset_ms(cluster: &Cluster, to: To<'_>) -> Option<i64> {
+    let asked_ms = now_ms();
+    let node_ms = ask(cluster, to, status_query()).await.ok()?.ok()?.now_ms?;
+    Some(node_ms.saturating_sub(node_ms.max(asked_ms).min(now_ms())))
+}
+
 /// Asks for the expiries of these partitions. Returns none if the broker keeps none, or the user may not describe the cluster.
 pub async fn expiries(cluster: &Cluster, to: To<'_>, logs: &[(u128, i32)]) -> Result<Option<Expiries>, OperationError> {
     Ok(ask(cluster, to, expiries_query(logs.iter().map(|log| (*log, 0)))).await?.ok().map(expiries_in))

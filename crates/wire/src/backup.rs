@@ -98,6 +98,9 @@ pub struct BackupReply {
     /// For [`Action::Offsets`]. Version 0.20.5 does not have it.
     #[prost(message, optional, tag = "22")]
     pub closed: Option<ClosedTopics>,
+    /// For [`Action::Status`]: the node's clock. Version 0.20.5 does not have it.
+    #[prost(int64, optional, tag = "23")]
+    pub now_ms: Option<i64>,
 }
 
 /// The IDs of the topics whose closing a node had applied before it read the offsets.

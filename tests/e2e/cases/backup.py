@@ -289,6 +289,22 @@ def topics_change_during_a_backup(cx):
     assert "overtaken the copy of `c`" in backups("list")[0]["inexact"]
 
 
+@case({"log.retention.check.interval.ms": "3600000"}, fresh=True, only_chronik=True)
+def a_purge_of_young_records_counts_behind_old_ones(cx):
+    backups, producer = Backups(cx, S3(cx)), cx.producer()
+    fill(cx, cx.topic(name="a"), 9)
+    topics = [cx.topic(name=name, configs={"retention.ms": "86400000"}) for name in "bc"]
+    for topic in topics:
+        deliver(producer, topic, value="old", timestamp=int(time.time() * 1000) - 86_400_000)
+        deliver(producer, topic, value="young")
+    process = backups.start_held("PUT", "create")
+    for offset, topic in enumerate(topics, 1):
+        delete_before(cx, topic, offset)
+    backups.store.heal()
+    equal(process.wait(60), commands.INCOMPLETE)
+    equal(backups("verify", code=commands.INCOMPLETE)["lacks"], ["the records of topic `c` that were deleted during the backup"])
+
+
 @case(fresh=True, only_chronik=True)
 def a_backup_stays_complete_if_the_deleted_records_were_due(cx):
     backups, producer = Backups(cx, S3(cx)), cx.producer()

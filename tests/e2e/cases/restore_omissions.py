@@ -91,8 +91,7 @@ def below_level_13_a_deleted_topic_is_not_known_to_be_whole(cx):
 @case(fresh=True, only_chronik=True)
 def a_backup_from_a_wrong_clock_is_judged_by_its_offsets(cx):
     journal = start_with_orders(cx)
-    command = [os.environ["E2E_SERVER"], "backup", "create", "-c", journal.backups.file, "-b", cx.bootstrap]
-    subprocess.run(command, env=os.environ | clocks.shifted("+2h"), check=True, capture_output=True, timeout=100)
+    journal.backups.run("create", variables=clocks.shifted("+2h"), code=INCOMPLETE)
     produce_lines(cx, "orders", "b")
     equal(restored_values(cx, journal, "orders"), ["a", "b"])
     cx.broker.kill()
@@ -106,10 +105,9 @@ def a_backup_from_a_wrong_clock_is_judged_by_its_offsets(cx):
 def a_backup_with_a_later_time_and_fewer_records_is_named(cx):
     backups = Backups(cx, Directory(cx))
     produce_lines(cx, cx.topic(name="orders"), "a")
-    command = [os.environ["E2E_SERVER"], "backup", "create", "-c", backups.file, "-b", cx.bootstrap]
-    subprocess.run(command, env=os.environ | clocks.shifted("+2h"), check=True, capture_output=True, timeout=100)
+    backups.run("create", variables=clocks.shifted("+2h"), code=INCOMPLETE)
     produce_lines(cx, "orders", "b")
-    assert f"add --backup {backups('create')['backup']}" in backups.run("restore", "--prefix", "copy.").error
+    assert f"add --backup {backups('create')['backup']}" in backups.run("restore", "--prefix", "copy.", code=INCOMPLETE).error
 
 
 @breadth

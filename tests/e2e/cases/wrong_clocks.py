@@ -1,12 +1,16 @@
-"""A node has run with a date in the future, and then runs with the right one."""
+"""A node or a command runs with a wrong date."""
 
 import time
 
-from harness import clocks
-from harness.context import eventually
-from harness.journal import set_variables
+from harness import clocks, commands
+from harness.backups import Backups, destroy
+from harness.commands import INCOMPLETE, REFUSED
+from harness.context import equal, eventually
+from harness.journal import Journal, produce_lines, set_variables, topic_values
 from harness.links import Site, start, wait_until_equal
 from harness.registry import breadth, case, needs
+from harness.security import Security
+from harness.store import S3, Directory
 from harness.tables import WAIT_S, rebuild, send, single_node, until
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
@@ -49,3 +53,60 @@ def a_mirror_shows_its_lag_again(cx):
     east.stop()
     lag_s = eventually(lambda: west.status()["topics"][0]["lag_seconds"], "the mirror falls behind its stopped source", WAIT_S)
     assert lag_s <= time.time() - began_s + 60
+
+
+@breadth
+@needs("faketime")
+@case(**OWN)
+def a_backup_is_incomplete_if_the_clocks_of_its_command_and_the_cluster_differ(cx):
+    backups = Backups(cx, S3(cx))
+    produce_lines(cx, cx.topic(), "a")
+    backups.run("create", variables=clocks.shifted("+20"))
+    for offset in "-5m", "+5m":
+        assert "a reliable time" in backups.run("create", variables=clocks.shifted(offset), code=INCOMPLETE).out
+
+
+@breadth
+@needs("faketime")
+@case(**OWN)
+def a_restore_of_the_own_journal_goes_by_the_clock_of_the_cluster(cx):
+    journal = Journal(cx, S3(cx)).start()
+    produce_lines(cx, cx.topic(name="orders"), "right")
+    journal.wait()
+    before_s = time.time()
+    eventually(lambda: journal.wait() and time.time() > before_s + 3, "some points follow")
+    produce_lines(cx, "orders", "mistake")
+    journal.wait()
+    ahead = clocks.shifted("+5m")
+    until_ms = int(time.time() * 1000) + 120_000
+    assert "lies in the future" in journal.backups.run("restore", "--until", until_ms, "--prefix", "no.", variables=ahead, code=REFUSED).error
+    journal.backups.run("restore", "--until", f"-{int((time.time() - before_s) * 1000)}ms", "--prefix", "old.", variables=ahead)
+    equal(topic_values(cx, "old.orders"), ["right"])
+    journal.store.fail("forbidden", methods=("PUT",), path="/journal/")
+    produce_lines(cx, "orders", "unsaved")
+    eventually(lambda: journal.status()["backup"]["lag_ms"] > 13_000, "the journal is far behind", WAIT_S)
+    journal.backups.run("restore", "orders", "--prefix", "late.", variables=clocks.shifted("-5m"), code=REFUSED)
+
+
+@breadth
+@needs("faketime")
+@case(**OWN)
+def a_base_from_the_future_hides_no_revocation(cx):
+    journal, node = Journal(cx, Directory(cx), base_interval="1s"), cx.broker
+    Security(cx).attach(node, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    set_variables(node, **clocks.shifted("+2h"))
+    journal.start()
+    commands.run(cx, "user", "add", "eve", stdin="dummy-password\n")
+    topic, bases = cx.topic(), set(journal.store.keys("backups/manifests/"))
+    eventually(lambda: produce_lines(cx, topic, "a") or len(set(journal.store.keys("backups/manifests/")) - bases) > 1, "bases follow", 90)
+    node.stop()
+    set_variables(node)
+    journal.attach(node, base_interval="1h").start()
+    produce_lines(cx, topic, "b")
+    before = journal.wait()
+    commands.run(cx, "user", "delete", "eve", "--yes")
+    journal.wait()
+    destroy(cx, [node])
+    del node.tables["backup"]
+    journal.start()
+    assert "revocations" in journal.backups.run("restore", "--until", before, code=REFUSED).error

@@ -28,8 +28,8 @@ class Backups:
         self.cx, self.store, self.file = cx, store, cx.directory / "backup.toml"
         self.file.write_text("".join(f'tier.{name} = "{value}"\n' for name, value in store.table.items()))
 
-    def run(self, command, *arguments, code=0, timeout_s=100):
-        return commands.run(self.cx, *self._arguments(command, arguments), code=code, bootstrap=False, timeout_s=timeout_s)
+    def run(self, command, *arguments, code=0, timeout_s=100, variables=None):
+        return commands.run(self.cx, *self._arguments(command, arguments), code=code, bootstrap=False, timeout_s=timeout_s, variables=variables)
 
     def __call__(self, *arguments, code=0):
         """Returns the JSON of a command."""

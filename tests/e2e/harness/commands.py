@@ -19,11 +19,12 @@ class Ended:
         return f"exit {self.code}\n{self.out}\n{self.error}"
 
 
-def run(cx, *arguments, code=DONE, bootstrap=None, stdin=None, timeout_s=60):
+def run(cx, *arguments, code=DONE, bootstrap=None, stdin=None, timeout_s=60, variables=None):
     """Runs a command and checks its exit code. `bootstrap=False` leaves the addresses to the arguments."""
     addresses = [] if bootstrap is False else ["-b", bootstrap or cx.bootstrap]
     done = subprocess.run(
         [os.environ["E2E_SERVER"], *map(str, arguments), *addresses],
+        env=os.environ | (variables or {}),
         input=stdin,
         stdin=subprocess.DEVNULL if stdin is None else None,
         capture_output=True,

@@ -3,9 +3,7 @@
 use bytes::Bytes;
 use chronik_log::batch::batches;
 use chronik_operations::samples::Sample;
-use chronik_state::backup::copy::{Retention, is_repartition_topic};
 use chronik_state::backup::{end_of_backup, reusable_chunks};
-use chronik_state::link::MIRROR_CONFIG;
 use chronik_tier::backup::{
     BackupError, CHUNK_BYTES, Chunk, ChunkWriter, Inventory, LastBatch, Partition, Repository, Topic,
 };
@@ -50,10 +48,6 @@ pub(super) struct PartitionCopy<'a> {
     pub(super) may_lack_tombstones: bool,
     /// The log lacks records of the earlier backup that neither retention nor compaction has removed.
     pub(super) has_lost_records: bool,
-    /// A client has deleted records of the point before they were copied.
-    pub(super) lacks_deleted_records: bool,
-    /// The timestamp of the first batch that the plan has not reused.
-    first_ms: Option<i64>,
     /// The plan has not compared so many of the first chunks with the log.
     pub(super) uncompared: usize,
     /// The time of the first fetch of a copy that reuses no chunk.
@@ -114,7 +108,7 @@ impl<'a> PartitionCopy<'a> {
             None => false,
         };
         let next_offset = chunks.last().map_or(start_offset, |last| last.end_offset);
-        let (estimated_bytes, first_ms) = source.estimate_bytes(next_offset..end_offset, destination.samples).await?;
+        let estimated_bytes = source.estimate_bytes(next_offset..end_offset, destination.samples).await?;
         let unread_bytes = if destination.compares_all { size_of_chunks(&chunks[..uncompared]) } else { 0 };
         destination.progress.revise(0, estimated_bytes + unread_bytes);
         Ok(PartitionCopy {
@@ -124,8 +118,6 @@ impl<'a> PartitionCopy<'a> {
             estimated_bytes,
             may_lack_tombstones: false,
             has_lost_records,
-            lacks_deleted_records: false,
-            first_ms,
             uncompared,
             began_ms: None,
             sample,
@@ -180,7 +172,6 @@ impl<'a> PartitionCopy<'a> {
         let dropped_bytes = size_of_chunks(&self.partition.chunks.split_off(index));
         destination.progress.revise(0, dropped_bytes);
         self.estimated_bytes += dropped_bytes;
-        self.first_ms = None;
         let last = self.partition.chunks.last();
         self.last_batch = last.map(|last| last.last_batch);
         self.writer = ChunkWriter::new(last.map_or(self.partition.start_offset, |last| last.end_offset));
@@ -243,9 +234,6 @@ impl<'a> PartitionCopy<'a> {
         if start_offset <= self.writer.next_offset() {
             return Err(self.source.truncated());
         }
-        let copied = self.partition.chunks.iter().map(|chunk| chunk.max_timestamp_ms);
-        let newest_ms = copied.chain(self.first_ms.take()).max().filter(|time_ms| *time_ms > 0);
-        self.lacks_deleted_records |= is_unexpected(self.source.topic, newest_ms.map(|time_ms| now_ms() - time_ms));
         let name = self.source.name();
         self.destination.observer.remark(&format!(
             "note: the records of {name} before offset {start_offset} were deleted during the backup"
@@ -346,14 +334,6 @@ impl Destination<'_> {
         self.progress.advance(chunk.size_bytes);
         Ok(())
     }
-}
-
-/// Returns whether neither retention, a link nor Kafka Streams can have deleted records, one of which has this age.
-fn is_unexpected(topic: &Topic, age_ms: Option<i64>) -> bool {
-    let limit = |name: &str| topic.retention.get(name)?.parse::<i64>().ok().map(|limit| (limit >= 0).then_some(limit));
-    let Some((time_ms, size_bytes)) = limit("retention.ms").zip(limit("retention.bytes")) else { return false };
-    let is_purged = is_repartition_topic(&topic.name) || topic.link_configs.contains_key(MIRROR_CONFIG);
-    !topic.is_compacted() && !is_purged && Retention { time_ms, size_bytes }.keeps(age_ms)
 }
 
 fn size_of_chunks(chunks: &[Chunk]) -> u64 {

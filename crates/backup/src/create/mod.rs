@@ -4,6 +4,7 @@ mod copy;
 mod earlier;
 mod identity;
 mod point;
+mod purges;
 mod source;
 mod tombstones;
 
@@ -27,6 +28,7 @@ use crate::error::Error;
 use crate::point::{Point, parse_id};
 use copy::{Destination, PartitionCopy};
 use earlier::Earlier;
+use purges::YoungRecords;
 use source::{Naming, Source};
 
 pub(crate) use point::is_read_only_follower;
@@ -78,6 +80,14 @@ async fn create(
     let before_point = Box::pin(identity::sample_topics(cluster, &options.transfer.topics)).await?;
     let (mut manifest, exact) = point::take(options, cluster, observer).await?;
     let exact = exact.filter(|_| may_repeat);
+    // A deletion waits for the journal, which reports its own gaps.
+    let young = match options.journal_id.is_none() && !options.transfer.dry_run {
+        true => Some(Box::pin(YoungRecords::find(&manifest.contents.topics, cluster)).await),
+        false => None,
+    };
+    if options.journal_id.is_none() {
+        manifest.summary.lacks.extend(Box::pin(crate::clocks::lacks_time(cluster)).await);
+    }
     let (earlier, inventory) = match options.full {
         true => (Earlier::default(), Inventory::new()),
         false => (Earlier::load(repository, &manifest.summary, observer).await?, repository.inventory().await?),
@@ -142,11 +152,9 @@ async fn create(
     let confirmed: Vec<Option<PartitionCopy>> = checks.buffer_unordered(parallel).try_collect().await?;
     let lost = confirmed.iter().flatten().filter(|copy| copy.has_lost_records).map(|copy| copy.source.topic);
     manifest.summary.diverges_from = earlier.warn_of_lost(lost, observer);
-    let deleted = complete(&mut manifest, confirmed.into_iter().flatten().collect(), observer);
-    // A deletion waits for the journal, which reports its own gaps.
-    if options.journal_id.is_none() {
-        manifest.summary.lacks.extend(deleted.iter().map(|name| lacks_deleted(name)));
-    }
+    let copies = Vec::from_iter(confirmed.into_iter().flatten());
+    manifest.summary.lacks.extend(young.iter().flat_map(|young| find_deleted(&topics, &copies, young)));
+    complete(&mut manifest, copies, observer);
     Box::pin(tombstones::check(&mut manifest, &missed, compacted_for, cluster, observer)).await;
     repository.commit(&manifest).await?;
     let unchecked_bytes = if verifies { 0 } else { reused_bytes(&manifest, &destination.inventory) };
@@ -191,23 +199,29 @@ fn reused_bytes(manifest: &Manifest, inventory: &Inventory) -> u64 {
     chunks.filter(|(key, bytes)| inventory.get(key) == Some(bytes)).map(|(_, bytes)| bytes).sum()
 }
 
-/// Enters the copied partitions, and drops the topics that were deleted meanwhile. Returns the names of the topics from which
-/// a client has deleted records of the point.
-fn complete(
-    Manifest { summary, contents }: &mut Manifest,
-    copies: Vec<PartitionCopy<'_>>,
-    observer: &dyn Observer,
-) -> BTreeSet<String> {
-    let purged = copies.iter().filter(|copy| copy.lacks_deleted_records);
-    let mut deleted = BTreeSet::from_iter(purged.map(|copy| copy.source.topic.name.clone()));
+/// Returns a line for each topic from which a client has deleted records of the point before their copy.
+fn find_deleted(topics: &[Topic], copies: &[PartitionCopy<'_>], young: &YoungRecords) -> Vec<String> {
+    let start =
+        |copy: &PartitionCopy<'_>| ((copy.source.topic.id.clone(), copy.source.index), copy.partition.start_offset);
+    let starts = BTreeMap::from_iter(copies.iter().map(start));
+    let has_lost_records = |topic: &&Topic| {
+        let had_records = topic.partitions.iter().any(|saved| saved.start_offset < saved.end_offset);
+        (0..topic.partitions.len() as i32).any(|index| match starts.get(&(topic.id.clone(), index)) {
+            Some(start_offset) => young.show_purge(topic, index, *start_offset),
+            None => had_records,
+        })
+    };
+    topics.iter().filter(has_lost_records).map(|topic| lacks_deleted(&topic.name)).collect()
+}
+
+/// Enters the copied partitions, and drops the topics that were deleted meanwhile.
+fn complete(Manifest { summary, contents }: &mut Manifest, copies: Vec<PartitionCopy<'_>>, observer: &dyn Observer) {
     let mut copied: BTreeMap<_, _> =
         copies.into_iter().map(|copy| ((copy.source.topic.id.clone(), copy.source.index), copy.partition)).collect();
     contents.topics.retain_mut(|topic| {
         let partitions = (0..topic.partitions.len() as i32).map(|index| copied.remove(&(topic.id.clone(), index)));
         let Some(partitions) = partitions.collect::<Option<Vec<_>>>() else {
             observer.remark(&format!("note: topic `{}` was deleted during the backup, and is left out", topic.name));
-            let had_records = topic.partitions.iter().any(|saved| saved.start_offset < saved.end_offset);
-            deleted.extend(had_records.then(|| topic.name.clone()));
             return false;
         };
         let bounds = |partition: &Partition| (partition.start_offset, partition.end_offset);
@@ -221,5 +235,4 @@ fn complete(
     });
     summary.topics = contents.topics.len();
     summary.size_bytes = contents.topics.iter().map(Topic::size_bytes).sum();
-    deleted
 }

@@ -186,13 +186,8 @@ impl Source<'_> {
     }
 
     /// Estimates the size of a range from samples. No API tells it, and the size of the log omits tiered segments.
-    /// Also returns the timestamp of its first batch.
-    pub(super) async fn estimate_bytes(
-        self,
-        mut offsets: Range<i64>,
-        samples: i64,
-    ) -> Result<(u64, Option<i64>), Error> {
-        let (mut total_bytes, mut first_ms) = (0.0, None);
+    pub(super) async fn estimate_bytes(self, mut offsets: Range<i64>, samples: i64) -> Result<u64, Error> {
+        let mut total_bytes = 0.0;
         for samples_left in (1..=samples).rev() {
             if offsets.is_empty() {
                 break;
@@ -202,14 +197,13 @@ impl Source<'_> {
                 self.fetch(offsets.start, SAMPLE_BYTES).await?.map(|fetched| fetched.records).unwrap_or_default();
             let sample: Vec<_> = batches(&records).flatten().collect();
             if let Some((first, last)) = sample.first().zip(sample.last()) {
-                first_ms.get_or_insert(first.max_timestamp());
                 step = step.max(offsets.end.min(last.last_offset() + 1) - offsets.start);
                 let bytes: usize = sample.iter().map(|batch| batch.bytes().len()).sum();
                 total_bytes += bytes as f64 * step as f64 / (last.last_offset() + 1 - first.base_offset()) as f64;
             }
             offsets.start += step;
         }
-        Ok((total_bytes as u64, first_ms))
+        Ok(total_bytes as u64)
     }
 
     /// Returns `None` if `work` fails because the topic was deleted.

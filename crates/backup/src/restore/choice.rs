@@ -14,7 +14,7 @@ use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::pattern::matches;
 use chronik_tier::backup::{Manifest, Repository, Topic};
 use chronik_units::text::harmless;
-use chronik_units::time::{now_ms, rfc3339};
+use chronik_units::time::rfc3339;
 
 use super::deletions::{self, Place};
 use super::expired_points;
@@ -74,11 +74,11 @@ pub(super) async fn make(
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Choice, Error> {
-    let (chain, wanted_ms) = (Chain::new(repository), options.until_ms.unwrap_or_else(now_ms));
+    let (chain, wanted_ms) = (Chain::new(repository), options.until_ms.unwrap_or_else(|| options.now_ms()));
     let uses_journal = options.backup.is_none();
     // Before the last entry is read, so that the answer is not about a later one.
     let writer = match uses_journal && options.automatic_number.is_none() {
-        true => Box::pin(reach::await_writer(cluster, repository, wanted_ms)).await,
+        true => Box::pin(reach::await_writer(options, cluster, repository, wanted_ms)).await,
         false => None,
     };
     let writer_ms = writer.map(|(known_ms, _)| known_ms);

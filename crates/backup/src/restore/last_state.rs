@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use chronik_state::clock::is_ahead;
 use chronik_tier::ErrorKind;
 use chronik_tier::backup::journal::Entry;
 use chronik_tier::backup::{BackupError, Contents, Repository, Summary};
@@ -124,8 +125,18 @@ fn candidates(
         let is_own = is_last || head.cluster_id == point.cluster_id;
         // A clock may have gone back.
         let is_later = is_last || matches!(kind, Point::OfJournal(number) if number < head.number);
+        let precedes = |base: &&Summary| {
+            head.owns_base(base.journal_id) && base.journal_number.is_some_and(|number| number < head.number)
+        };
+        let bases_ms = catalogue
+            .summaries
+            .iter()
+            .filter(precedes)
+            .map(|base| base.point_ms)
+            .filter(|ms| is_ahead(*ms, head.time_ms));
+        let after_ms = bases_ms.fold(point.point_ms, i64::max) + 1;
         candidates.push(Candidate {
-            point_ms: if is_later { head.last_change_ms().max(point.point_ms + 1) } else { head.last_change_ms() },
+            point_ms: if is_later { head.last_change_ms().max(after_ms) } else { head.last_change_ms() },
             cluster_id: head.cluster_id.clone(),
             source: Source::Journal(head.number),
             standing: if is_own { Standing::Own } else { Standing::Successor },

@@ -86,6 +86,7 @@ pub async fn run(
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Restored, Error> {
+    let options = &Box::pin(crate::clocks::in_cluster_time(options, cluster, repository)).await;
     let restored = Box::pin(restore(options, cluster, repository, observer)).await;
     restored.map_err(|error| if error.is_expired_point() { Error::PointExpired } else { error })
 }

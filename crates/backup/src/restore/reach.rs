@@ -9,7 +9,7 @@ use chronik_state::backup::reach::Shortfall;
 use chronik_tier::backup::journal::Entry;
 use chronik_tier::backup::{Repository, Summary};
 use chronik_units::text::harmless;
-use chronik_units::time::{calendar, now_ms, rfc3339};
+use chronik_units::time::{calendar, rfc3339};
 use tokio::time::{Instant, sleep};
 
 use crate::chain::Chain;
@@ -52,10 +52,10 @@ pub(super) struct Candidate<'a> {
 /// Refuses a time that has not come yet, and says how a time without a zone is read.
 pub(super) async fn check_time(options: &RestoreOptions, observer: &dyn Observer) -> Result<(), Error> {
     let Some(until_ms) = options.until_ms else { return Ok(()) };
-    let (until, ahead_ms) = (rfc3339(until_ms), until_ms.saturating_sub(now_ms()));
+    let (until, ahead_ms) = (rfc3339(until_ms), until_ms.saturating_sub(options.now_ms()));
     if ahead_ms > PATIENCE_MS {
         return Err(Error::NeedsChoice {
-            what: format!("--until {until} lies in the future: it is now {}", rfc3339(now_ms())),
+            what: format!("--until {until} lies in the future: it is now {}", rfc3339(options.now_ms())),
             fix: "a time without a zone is read as UTC; add the zone, as in 2026-12-20T10:00:00+01:00, or write -10m"
                 .to_owned(),
         });
@@ -75,13 +75,18 @@ pub(super) async fn check_time(options: &RestoreOptions, observer: &dyn Observer
 /// If the cluster is set to write this journal, gives it a moment to reach `wanted_ms`. Returns the last time at which it was found
 /// in a stored state, which is later than the last entry while it is idle.
 /// The second value tells whether that writer is well. One on a copy of the cluster's disks is not.
-pub(super) async fn await_writer(cluster: &Cluster, repository: &Repository, wanted_ms: i64) -> Option<(i64, bool)> {
+pub(super) async fn await_writer(
+    options: &RestoreOptions,
+    cluster: &Cluster,
+    repository: &Repository,
+    wanted_ms: i64,
+) -> Option<(i64, bool)> {
     let (patience, began) = (Duration::from_millis(PATIENCE_MS.unsigned_abs()), Instant::now());
     loop {
         let status = journal_status(&cluster.with_total_timeout(patience)).await;
         cluster.restart_deadline();
         let status = status.filter(|status| status.url == repository.store.url())?;
-        let known_ms = status.newest_ms.max(status.lag_ms.map(|lag_ms| now_ms() - lag_ms)).unwrap_or(i64::MIN);
+        let known_ms = status.newest_ms.max(status.lag_ms.map(|lag_ms| options.now_ms() - lag_ms)).unwrap_or(i64::MIN);
         let is_in_vain = status.is_stopped || (status.interval_ms > PATIENCE_MS && known_ms > i64::MIN);
         if known_ms >= wanted_ms || is_in_vain || began.elapsed() >= patience {
             return Some((known_ms, !status.is_stopped && status.trouble.is_none() && status.lag_ms.is_some()));

@@ -248,6 +248,7 @@ impl RestoreArguments {
         RestoreOptions {
             until_ms: self.until.as_ref().map(|(time_ms, _)| *time_ms),
             until_text: self.until.as_ref().map(|(_, text)| text.clone()),
+            clock_offset_ms: 0,
             newest: self.newest,
             automatic_number: None,
             replication_factor: self.replication_factor,

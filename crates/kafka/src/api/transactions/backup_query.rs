@@ -73,6 +73,7 @@ pub(super) async fn serve(request: &Request<'_, TransactionApis>, query: BackupQ
         }
         Action::Status => {
             reply.status = apis.journal_status.get().map(|status| status());
+            reply.now_ms = Some(now_ms());
             reply.restore = apis.restore_outcome.get().and_then(|outcome| outcome());
             let image = apis.metadata.image();
             let closed = image.topics().filter(|topic| topic.configs.contains_key(RESTORE_CONFIG));
