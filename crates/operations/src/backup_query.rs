@@ -31,14 +31,19 @@ pub async fn ask(cluster: &Cluster, to: To<'_>, query: BackupQuery) -> Result<An
 
 /// Returns the status of the node that writes the journal, or else that of another node. None without a continuous backup.
 pub async fn journal_status(cluster: &Cluster) -> Option<JournalStatus> {
-    let status_at = async |to| ask(cluster, to, status_query()).await.ok()?.ok()?.status;
-    let first = status_at(To::Any).await?;
+    reply_of_writer(cluster).await?.status
+}
+
+async fn reply_of_writer(cluster: &Cluster) -> Option<BackupReply> {
+    let reply_at = async |to| ask(cluster, to, status_query()).await.ok()?.ok().filter(|reply| reply.status.is_some());
+    let is_writer = |reply: &BackupReply| reply.status.as_ref().is_some_and(|status| status.writing_ms.is_some());
+    let first = reply_at(To::Any).await?;
     let brokers = cluster.metadata(Topics::None).await.ok()?.brokers;
-    let mut others: FuturesUnordered<_> = brokers.keys().map(|id| status_at(To::Broker(*id))).collect();
-    while first.writing_ms.is_none()
+    let mut others: FuturesUnordered<_> = brokers.keys().map(|id| reply_at(To::Broker(*id))).collect();
+    while !is_writer(&first)
         && let Some(other) = others.next().await
     {
-        if other.as_ref().is_some_and(|other| other.writing_ms.is_some()) {
+        if other.as_ref().is_some_and(is_writer) {
             return other;
         }
     }
@@ -52,10 +57,21 @@ pub async fn journal_status_of(cluster: &Cluster, node_id: i32) -> Option<Journa
 
 /// Returns how far the clock of a node is at least ahead of this machine's, or behind it if negative. Returns none if the broker
 /// does not tell its time, or the user may not describe the cluster.
-pub async fn clock_offset_ms(cluster: &Cluster, to: To<'_>) -> Option<i64> {
+pub async fn clock_offset_ms(cluster: &Cluster) -> Option<i64> {
     let asked_ms = now_ms();
-    let node_ms = ask(cluster, to, status_query()).await.ok()?.ok()?.now_ms?;
-    Some(node_ms.saturating_sub(node_ms.max(asked_ms).min(now_ms())))
+    offset_ms(&ask(cluster, To::Any, status_query()).await.ok()?.ok()?, asked_ms)
+}
+
+/// The same for the node that writes the journal at `url`.
+pub async fn writer_clock_offset_ms(cluster: &Cluster, url: &str) -> Option<i64> {
+    let asked_ms = now_ms();
+    let reply = reply_of_writer(cluster).await?;
+    reply.status.as_ref().filter(|status| status.url == url && status.writing_ms.is_some())?;
+    offset_ms(&reply, asked_ms)
+}
+
+fn offset_ms(reply: &BackupReply, asked_ms: i64) -> Option<i64> {
+    reply.now_ms.map(|node_ms| node_ms.saturating_sub(node_ms.max(asked_ms).min(now_ms())))
 }
 
 /// Asks for the expiries of these partitions. Returns none if the broker keeps none, or the user may not describe the cluster.

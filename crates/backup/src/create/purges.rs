@@ -13,8 +13,10 @@ use chronik_units::time::now_ms;
 
 /// A search by time may need the tiered store, which the backup itself may not.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// A copy that takes longer may be overtaken by retention anywhere.
+const COPY_MS_MAX: i64 = 86_400_000;
 
-/// By topic and partition, the offset and the timestamp of the first record in the younger half of `retention.ms`.
+/// By topic and partition, the offset and the timestamp of the first record that retention keeps for another day, or for half its time.
 pub(super) struct YoungRecords(BTreeMap<(String, i32), (i64, i64)>);
 
 impl YoungRecords {
@@ -24,10 +26,12 @@ impl YoungRecords {
         for topic in topics {
             let Some(Retention { time_ms: Some(time_ms), size_bytes: None }) = retention(topic) else { continue };
             let filled = (0..).zip(&topic.partitions).filter(|(_, saved)| saved.start_offset < saved.end_offset);
-            let query = OffsetQuery::at(now_ms() - time_ms / 2);
+            let query = OffsetQuery::at(now_ms() - time_ms + (time_ms / 2).min(COPY_MS_MAX));
             wanted.extend(filled.map(|(index, _)| ((topic.name.clone(), index), query)));
         }
-        let listed = tokio::time::timeout(SEARCH_TIMEOUT, cluster.offsets(wanted)).await.unwrap_or_default();
+        cluster.restart_deadline();
+        let listed = cluster.with_total_timeout(SEARCH_TIMEOUT).offsets(wanted).await;
+        cluster.restart_deadline();
         let found = listed.into_iter().filter_map(|(place, listed)| Some((place, listed.ok()?)));
         YoungRecords(found.filter_map(|(place, it)| Some((place, it.offset.zip(it.timestamp_ms)?))).collect())
     }

@@ -134,9 +134,9 @@ fn candidates(
             .filter(precedes)
             .map(|base| base.point_ms)
             .filter(|ms| is_ahead(*ms, head.time_ms));
-        let after_ms = bases_ms.fold(point.point_ms, i64::max) + 1;
+        let after_ms = bases_ms.chain(is_later.then_some(point.point_ms)).map(|time_ms| time_ms + 1);
         candidates.push(Candidate {
-            point_ms: if is_later { head.last_change_ms().max(after_ms) } else { head.last_change_ms() },
+            point_ms: after_ms.fold(head.last_change_ms(), i64::max),
             cluster_id: head.cluster_id.clone(),
             source: Source::Journal(head.number),
             standing: if is_own { Standing::Own } else { Standing::Successor },
