@@ -30,6 +30,7 @@ mod gains;
 mod hidden;
 mod lease;
 mod left_behind;
+mod mount;
 mod options;
 mod point;
 mod progress;

@@ -4,6 +4,7 @@ import re
 import shlex
 import signal
 import threading
+import time
 
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions
@@ -421,3 +422,20 @@ def a_purge_under_follow_is_a_gap_except_in_a_repartition_topic(cx):
     equal(process.wait(90), 0)
     gaps = str(backups("verify", code=None)["gaps"])
     equal(sorted(re.findall(r"offsets 0 to 1 of (\S+) were deleted", gaps)), ["new-0", "old-0"])
+
+
+@case(fresh=True, only_chronik=True)
+def a_time_just_before_a_deletion_names_the_point_with_the_last_records(cx):
+    journal = Journal(cx, Directory(cx), **SLOW).start()
+    purged, deleted = cx.topic(), cx.topic()
+    eventually(lambda: journal.status().get("backup", {}).get("point"), "the journal has its first point", 90)
+    for topic, delete in (purged, lambda: delete_before(cx, purged, 2)), (deleted, lambda: commands.run(cx, "topic", "delete", deleted, "--yes")):
+        produce_lines(cx, topic, "early")
+        delete_before(cx, topic, 1)
+        produce_lines(cx, topic, "late")
+        time.sleep(0.01)
+        until_ms = time.time_ns() // 1_000_000
+        time.sleep(0.01)
+        delete()
+        [lacks] = journal.backups("restore", topic, "--until", until_ms, "--prefix", "short.", code=INCOMPLETE)["lacks"]
+        equal(restored_values(cx, journal, topic, "--until", re.search(r"--until (\S+)", lacks)[1]), ["late"])

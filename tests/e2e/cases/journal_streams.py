@@ -7,7 +7,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka.admin import NewTopic
-from harness import http
+from harness import commands, http
 from harness.backups import destroy, fill, records
 from harness.cluster import tolerant
 from harness.commands import INCOMPLETE, REFUSED
@@ -345,6 +345,7 @@ def a_running_writer_leaves_an_empty_mount_point_alone(cx):
     show(mount_point)
     produce_lines(cx, topic, "b")
     journal.problem("BACKUP_STOPPED", "has disappeared")
+    assert "may not be mounted" in journal.backups.run("create", code=commands.REFUSED).error
     equal(list(mount_point.iterdir()), [])
     show(mounted)
     journal.wait()

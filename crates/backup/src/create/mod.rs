@@ -57,6 +57,9 @@ pub async fn run(
     repository: &Repository,
     observer: &dyn Observer,
 ) -> Result<Outcome, Error> {
+    if options.journal_id.is_none() {
+        Box::pin(crate::mount::check(cluster, repository)).await?;
+    }
     let work = Box::pin(async {
         let mut attempts = 0;
         loop {

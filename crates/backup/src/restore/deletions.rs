@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chronik_client::{Cluster, OffsetQuery, Topics};
 use chronik_operations::patterns::Patterns;
-use chronik_tier::backup::journal::Entry;
+use chronik_tier::backup::journal::{Entry, LogChange};
 use chronik_tier::backup::{Manifest, Summary, Topic};
 use chronik_units::text::{harmless, listed};
 use chronik_units::time::{now_ms, rfc3339};
@@ -38,6 +38,17 @@ pub(super) struct Place<'a> {
     /// The journal's cluster if that entry is the last, and the last time at which the writer found it unchanged.
     pub(super) live: Option<(&'a Cluster, i64)>,
     pub(super) sources: Sources<'a>,
+}
+
+/// The result of the search for records that were deleted just after the point.
+enum Search {
+    Found(String),
+    /// The point at `saved_ms` has the changes after `since_ms`, and is the last. A deletion may have forced it.
+    JournalEnds {
+        since_ms: i64,
+        saved_ms: i64,
+    },
+    Nothing,
 }
 
 /// Names what the point lacks of the wanted topics that were deleted, and the deleted namesakes of the others.
@@ -123,12 +134,21 @@ pub(super) async fn name(
         }
     }
     if let Some(until_ms) = options.until_ms {
-        let mut line = purged(chain, point_number, until_ms, &topics).await?;
-        if let Some(cluster) = owner.filter(|_| is_short && line.is_none()) {
-            let kept = Vec::from_iter(topics.iter().copied().filter(|topic| is_present(&topic.id)));
-            line = Box::pin(purged_in_cluster(cluster, known_ms, &kept, observer)).await;
+        let unsaved = match purged(chain, point_number, until_ms, &topics).await? {
+            Search::Found(line) => {
+                summary.lacks.push(line);
+                None
+            }
+            Search::JournalEnds { since_ms, saved_ms } if sources.owner_ms.is_some() => {
+                sources.writer.map(|cluster| (cluster, (since_ms, Some(saved_ms))))
+            }
+            _ => owner.filter(|_| is_short).map(|cluster| (cluster, (known_ms, None))),
+        };
+        if let Some((cluster, times)) = unsaved {
+            let ids = BTreeSet::from_iter(cluster.metadata(Topics::All).await?.topics.values().map(id_of));
+            let kept = Vec::from_iter(topics.iter().copied().filter(|topic| ids.contains(&parse_id(&topic.id))));
+            summary.lacks.extend(Box::pin(purged_in_cluster(cluster, times, &kept, observer)).await);
         }
-        summary.lacks.extend(line);
     }
     if unseen.is_empty() {
         return Ok(());
@@ -219,13 +239,16 @@ fn name_undecided(summary: &mut Summary, topics: &[&Topic], undecided: &BTreeSet
     summary.inexact.get_or_insert(cause);
 }
 
-/// Returns a line for the records that were written after the point of entry `number`, and deleted before the next exact one, or
-/// just after it. DeleteRecords waits for such a point, which may lie after a time that was noted before the deletion.
+/// Looks for records that were written after the point of entry `number`, and deleted before the next exact one, or
+/// just after it. A deletion of records or of their topic waits for such a point, which may lie after a time that was noted before the deletion.
 /// A deletion that overtakes the copy leaves inexact entries between the two.
-async fn purged(chain: &Chain<'_>, number: u64, until_ms: i64, topics: &[&Topic]) -> Result<Option<String>, Error> {
-    let (mut unchanged_ms, mut saved_ms) = (None, None);
+async fn purged(chain: &Chain<'_>, number: u64, until_ms: i64, topics: &[&Topic]) -> Result<Search, Error> {
+    let (mut unchanged_ms, mut saved_ms, mut grown) = (None, None, BTreeSet::new());
     for later in number + 1..=number + INEXACT_ENTRIES_MAX {
-        let Some(next) = chain.try_read(later).await?.map(|stored| stored.entry) else { break };
+        let Some(next) = chain.try_read(later).await?.map(|stored| stored.entry) else {
+            let times = unchanged_ms.zip(saved_ms).filter(|_| !grown.is_empty());
+            return Ok(times.map_or(Search::Nothing, |(since_ms, saved_ms)| Search::JournalEnds { since_ms, saved_ms }));
+        };
         if later == number + 1 {
             unchanged_ms = next.previous_ms;
         }
@@ -234,20 +257,23 @@ async fn purged(chain: &Chain<'_>, number: u64, until_ms: i64, topics: &[&Topic]
         else {
             break;
         };
-        let is_purged = |topic: &Topic| {
+        let passes_end = |topic: &Topic, offset_of: fn(&LogChange) -> i64| {
             let end_offset = |index: i32| topic.partitions.get(index as usize).map_or(0, |saved| saved.end_offset);
-            next.logs.get(&topic.id).into_iter().flatten().any(|change| change.start_offset > end_offset(change.index))
+            next.logs.get(&topic.id).into_iter().flatten().any(|change| offset_of(change) > end_offset(change.index))
         };
+        let longer = topics.iter().filter(|topic| saved_ms.is_none() && passes_end(topic, |change| change.end_offset));
+        grown.extend(longer.map(|topic| &topic.id));
+        let is_closed = |topic: &Topic| grown.contains(&topic.id) && next.drained.contains(&topic.id);
+        let is_purged = |topic: &Topic| passes_end(topic, |change| change.start_offset) || is_closed(topic);
         let names = Vec::from_iter(topics.iter().filter(|topic| is_purged(topic)).map(|topic| &*topic.name));
         if !names.is_empty() {
-            let remedy = saved_ms.map_or("which no exact point has".to_owned(), |saved_ms| {
-                format!("which --until {} may have", rfc3339(saved_ms))
-            });
-            return Ok(Some(format!(
-                "the records of {} that were written and deleted between {} and {}, {remedy}",
+            let closed_ms = topics.iter().any(|topic| is_closed(topic)).then_some(next.head.time_ms);
+            return Ok(Search::Found(format!(
+                "the records of {} that were written and deleted between {} and {}, {}",
                 listed("topic", &names),
                 rfc3339(since_ms),
-                rfc3339(next.head.time_ms)
+                rfc3339(next.head.time_ms),
+                remedy(saved_ms.or(closed_ms))
             )));
         }
         let is_read = |topic: &&Topic| next.incomplete.as_ref().is_none_or(|ids| !ids.contains(&topic.id));
@@ -256,13 +282,19 @@ async fn purged(chain: &Chain<'_>, number: u64, until_ms: i64, topics: &[&Topic]
             break;
         }
     }
-    Ok(None)
+    Ok(Search::Nothing)
+}
+
+fn remedy(saved_ms: Option<i64>) -> String {
+    saved_ms.map_or("which no exact point has".to_owned(), |saved_ms| {
+        format!("which --until {} may have", rfc3339(saved_ms))
+    })
 }
 
 /// Returns the same line for a deletion that no entry has yet: a log of the cluster begins after its end at the point.
 async fn purged_in_cluster(
     cluster: &Cluster,
-    since_ms: i64,
+    (since_ms, saved_ms): (i64, Option<i64>),
     topics: &[&Topic],
     observer: &dyn Observer,
 ) -> Option<String> {
@@ -290,6 +322,6 @@ async fn purged_in_cluster(
     }
     (!names.is_empty()).then(|| {
         let names = listed("topic", &names);
-        format!("the records of {names} that were written and deleted after {since}, which no exact point has")
+        format!("the records of {names} that were written and deleted after {since}, {}", remedy(saved_ms))
     })
 }

@@ -15,6 +15,7 @@ use crate::dispute;
 use crate::error::Error;
 use crate::follow::context::Context;
 use crate::follow::log_copy::LogCopy;
+use crate::mount::{DISAPPEARED, MOUNT};
 
 const WATCH_PAUSE: Duration = Duration::from_millis(500);
 /// The nodes of a cluster start at different times. After this time, a writer goes on without the note of its predecessor.
@@ -24,7 +25,6 @@ const LATE_DISK_TIMEOUT: Duration = Duration::from_millis(500);
 const WATCHING: &str = "it waits until the last writer of the journal is silent";
 const OLDER_COPY: &str = "If this cluster is a copy, give it another `backup.url`. Otherwise stop any clone, get the records that this \
      cluster lacks with `backup restore`, and run `backup take-over`. See docs/operate/continuous-backup.md";
-const MOUNT: &str = "Mount its file system. If the journal is lost, `chronik-server backup take-over` begins a new one";
 
 impl Rounds<'_> {
     /// Returns the last entry as soon as this writer may continue it.
@@ -77,7 +77,7 @@ impl Rounds<'_> {
             return Ok(());
         }
         let url = store.url();
-        let what = format!("the journal that this cluster had in {url} has disappeared");
+        let what = format!("the journal that this cluster had in {url} {DISAPPEARED}");
         if url.starts_with("file:") {
             return Err(Error::Journal {
                 what: format!("{what}; first check that its file system is mounted"),
