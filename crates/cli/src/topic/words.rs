@@ -22,14 +22,14 @@ impl TopicConfig {
     }
 }
 
-/// Splits the values of `--config`: configs of topics, and the configuration file of a node, which has no `=`.
+/// Splits the values of `--config`: configs of topics, and the configuration file of a node, whose path may have `=` too.
 pub(super) fn split_config(given: &[String]) -> Result<(Vec<TopicConfig>, Option<PathBuf>), Failure> {
     let mut configs = Vec::new();
     let mut file = None;
     for text in given {
         match TopicConfig::parse(text) {
+            _ if std::path::Path::new(text).is_file() => file = Some(PathBuf::from(text)),
             Some(config) => configs.push(config),
-            None if std::path::Path::new(text).is_file() => file = Some(PathBuf::from(text)),
             None => {
                 let problem = Problem::error(Code::Argument, "neither a config of a topic nor a file")
                     .at(Place::flag("--config", text))
@@ -47,7 +47,7 @@ mod tests {
 
     #[test]
     fn a_config_of_a_topic_and_a_file_share_one_flag() {
-        let file = tempfile::NamedTempFile::new().expect("a file");
+        let file = tempfile::NamedTempFile::with_prefix("env=prod").expect("a file");
         let path = file.path().display().to_string();
         let (configs, found) = split_config(&["retention.ms= 1".to_owned(), path]).expect("sound");
         assert_eq!(configs, [TopicConfig { name: "retention.ms".to_owned(), value: "1".to_owned() }]);
