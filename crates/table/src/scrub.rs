@@ -64,6 +64,7 @@ struct Round {
     bytes: u64,
     failed_reads: u32,
     failed_checks: u32,
+    failed_repairs: u32,
     /// A file of this round's snapshot is missing or cut off, which the writer reports.
     has_lost_file: bool,
 }
@@ -137,6 +138,7 @@ impl Round {
             bytes: 0,
             failed_reads: 0,
             failed_checks: 0,
+            failed_repairs: 0,
             has_lost_file: false,
         }
     }
@@ -156,9 +158,7 @@ impl Round {
         let has_failed = self.failed_checks > 0 || self.failed_reads > 0;
         if self.pending.is_empty() {
             (self.began_ms, self.sequence, self.bytes) = (now_ms(), record.head.sequence, 0);
-            let files = table.files().await?;
-            table.keep_published().await?;
-            (self.pending, self.has_lost_file) = (files, false);
+            (self.pending, self.has_lost_file) = (table.files().await?, false);
             // A node that restarts often would never reach the last files.
             self.pending.sort_by_cached_key(|_| names::new_id());
         }
@@ -183,6 +183,9 @@ impl Round {
             }
             let pause = reading_time(self.bytes).saturating_mul(PAUSE_FACTOR);
             self.due = Instant::now() + pause.clamp(table.pace.pause_min, PAUSE_MAX);
+            if !self.repair_hint(table).await {
+                return Ok(());
+            }
         }
         // After a restart, only a whole round is sure to include the file that has failed.
         let is_unchecked = tables.record(table.name).is_some_and(|newest| newest.has_trouble(Kind::Unchecked));
@@ -191,6 +194,27 @@ impl Round {
             info!(topic = %table.name, "the files of the table can be read again");
         }
         Ok(())
+    }
+
+    /// The store may have refused to show the last commit to readers, and no writer is left to repeat that. Returns false after a failure.
+    async fn repair_hint(&mut self, table: &Scrubbed<'_>) -> bool {
+        let is_wanted =
+            |now: &Arc<Table>| now.id == self.table_id && now.phase == Phase::Running && !table.has_writer();
+        let Some(now) = table.context.tables.record(table.name).filter(is_wanted) else { return true };
+        let Err(error) = table.catalog.keep_published(&address(table.name, &now)).await else {
+            self.failed_repairs = 0;
+            return true;
+        };
+        (self.failed_repairs, self.due) =
+            (self.failed_repairs.saturating_add(1), Instant::now() + table.pace.pause_min);
+        if self.failed_repairs >= FAILED_READS_MAX {
+            let rest = format!(
+                ": version-hint.text cannot be read or replaced, so readers by location may miss rows: {:.300}",
+                error.to_string()
+            );
+            self.report_unchecked(table.context, table.name, &rest).await;
+        }
+        false
     }
 
     async fn on_fault(&mut self, table: &Scrubbed<'_>, fault: Fault) {
@@ -271,16 +295,6 @@ impl Scrubbed<'_> {
     /// The writer looks for lost files in a turn, and its next one may be an hour away.
     fn wake_writer(&self) {
         self.context.tables.urgent.send_modify(|names| _ = names.insert(self.name.to_owned()));
-    }
-
-    /// The store may have refused to show the last commit to readers, and no writer is left to repeat that.
-    async fn keep_published(&self) -> Result<(), Fault> {
-        let is_settled = self.context.tables.settled(self.name).is_some_and(|now| now.id == self.record.id);
-        if self.has_writer() || !is_settled || self.record.phase != Phase::Running {
-            return Ok(());
-        }
-        let published = self.catalog.keep_published(&address(self.name, self.record)).await;
-        published.map_err(|error| Fault::Unreachable(self.record.head.metadata_location.clone(), error.to_string()))
     }
 
     /// Checks the metadata file and the manifests of the current snapshot, and returns the Parquet files that a writer has added to it.

@@ -8,7 +8,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_state::clock::is_ahead;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Image;
-use chronik_state::table::{KeyScope, Kind, OpenFlaws, Phase, Table, TableSettings, Totals};
+use chronik_state::table::{KeyScope, Kind, OpenFlaws, Phase, RETENTION_CONFIG, Table, TableSettings, Totals};
 use chronik_units::time::rfc3339;
 use futures_util::future::{join, join_all};
 use tokio::sync::Semaphore;
@@ -158,7 +158,11 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
         .filter(|_| ["running", "off"].contains(&state))
         .into_iter()
         .flat_map(|head| wrong_dates(head.committed_ms).into_iter().chain(cut_location(&head.metadata_location)));
-    let remarks = trouble.or_else(flaws).or_else(while_off).into_iter().chain(for_readers);
+    let has_retention =
+        own_topic.and_then(|topic| topic.configs.get(RETENTION_CONFIG)).is_some_and(|ms| ms.trim() != "-1");
+    let unexpired = (has_retention && state == "off")
+        .then(|| format!("no row expires by {RETENTION_CONFIG} while the table is off"));
+    let remarks = trouble.or_else(flaws).or_else(while_off).into_iter().chain(for_readers).chain(unexpired);
     Some(TableStatus {
         topic: name.to_owned(),
         mode: if mode.is_upsert() { "upsert" } else { "append" },

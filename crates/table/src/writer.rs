@@ -10,11 +10,13 @@ use chronik_client::OffsetQuery;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::task::catch_panic;
 use chronik_state::backup::RESTORE_CONFIG;
+use chronik_state::clock::is_ahead;
 use chronik_state::ids::{Offset, TimestampMs, TopicId};
 use chronik_state::metadata::Topic;
 use chronik_state::table::{
     FILES_PER_MERGE, FilePolicy, Head, KeyScope, Kind, Phase, Reason, Report, Standing, Table, TableSettings,
 };
+use chronik_units::time::rfc3339;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
@@ -316,7 +318,7 @@ impl Writer {
             let retry_pause = self.on_trouble(Some(&record), Trouble::Wait(reason)).await;
             return Ok(if has_more { pause } else { retry_pause });
         }
-        let hazard = self.hazard(&record).await?;
+        let hazard = self.hazard(&record).await?.or_else(|| early_expiry(&record, settings));
         // A silent store may have been reported during the turn.
         let reported = tables.record(&self.name).filter(|now| now.id == record.id).unwrap_or(Arc::clone(&record));
         // The check of the files ends its own troubles.
@@ -584,6 +586,17 @@ async fn report_silent_store(context: &Context, name: &str) -> Infallible {
             }
         }
     }
+}
+
+/// A commit from the future shows that a clock was ahead. Retention has then gone by that clock too. It holds up no rows.
+fn early_expiry(record: &Table, settings: TableSettings) -> Option<Reason> {
+    (settings.retention_ms.is_some() && is_ahead(record.head.committed_ms, now_ms())).then(|| {
+        Reason::plain(&format!(
+            "a clock has shown {} while the table was written, so its retention may have removed rows early. Check the clocks of the \
+             nodes. `table rebuild` brings back the rows whose records the topic has, and earlier snapshots may have the others",
+            rfc3339(record.head.committed_ms)
+        ))
+    })
 }
 
 fn warn_of_namesake(tables: &Tables, name: &str) {

@@ -80,3 +80,12 @@ def the_hint_of_a_table_without_a_writer_is_repaired(cx):
     newest = Path(until(node, topic, state="off")["metadata_location"].removeprefix("file://"))
     (hint := newest.with_name("version-hint.text")).write_text("1")
     eventually(lambda: f"v{hint.read_text()}.metadata.json" == newest.name, "readers find the last commit by the location", WAIT_S)
+
+
+@case(**OWN)
+def a_table_that_is_off_says_that_its_rows_do_not_expire(cx):
+    node, topic = single_node(cx), cx.topic(configs=HOURLY | {"chronik.table.interval.ms": "50", "chronik.table.retention.ms": "86400000"})
+    send(cx, topic, [(None, "value")])
+    until(node, topic, rows=1, reason=None)
+    commands.run(cx, "topic", "set", topic, "chronik.table=none")
+    assert "no row expires" in until(node, topic, state="off")["reason"]

@@ -11,7 +11,7 @@ from harness.links import Site, start, wait_until_equal
 from harness.registry import breadth, case, needs
 from harness.security import Security
 from harness.store import S3, Directory
-from harness.tables import WAIT_S, rebuild, send, single_node, until
+from harness.tables import WAIT_S, rebuild, send, single_node, table_problems, until
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
 
@@ -31,6 +31,24 @@ def a_table_names_the_future_time_of_its_snapshots_until_its_rebuild(cx):
     assert "lies in the future" in found["reason"], found
     rebuild(cx, topic)
     until(node, topic, state="running", rows=2, reason=None)
+
+
+@breadth
+@needs("faketime")
+@case(**OWN)
+def rows_that_have_expired_early_are_reported_until_a_rebuild(cx):
+    node = single_node(cx)
+    configs = {"chronik.table": "append", "chronik.table.interval.ms": "50", "chronik.table.retention.ms": "86400000", "retention.ms": "-1"}
+    send(cx, topic := cx.topic(configs=configs), [(None, "value")])
+    until(node, topic, rows=1)
+    for variables, state in (clocks.shifted("+30d"), "running"), ({}, "waiting"):
+        node.stop()
+        set_variables(node, **variables)
+        node.start()
+        found = until(node, topic, state=state, rows=0)
+    assert "removed rows early" in found["reason"] and table_problems(cx), found
+    rebuild(cx, topic)
+    until(node, topic, state="running", rows=1, reason=None)
 
 
 @breadth
@@ -103,10 +121,11 @@ def a_base_from_the_future_hides_no_revocation(cx):
     set_variables(node)
     journal.attach(node, base_interval="1h").start()
     produce_lines(cx, topic, "b")
-    before = journal.wait()
+    before, backup = journal.wait(), journal.backups("create")["backup"]
     commands.run(cx, "user", "delete", "eve", "--yes")
     journal.wait()
     destroy(cx, [node])
     del node.tables["backup"]
     journal.start()
-    assert "revocations" in journal.backups.run("restore", "--until", before, code=REFUSED).error
+    for point in ("--until", before), ("--backup", backup):
+        assert "revocations" in journal.backups.run("restore", *point, code=REFUSED).error

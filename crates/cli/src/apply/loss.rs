@@ -1,6 +1,7 @@
 //! Decides which changes of configs delete records.
 
 use chronik_state::metadata::configs::{ConfigMap, TOPIC_CONFIGS, Unit};
+use chronik_state::table::TableSettings;
 
 use super::values::with_unit;
 
@@ -28,9 +29,11 @@ pub(super) fn of_topic(before: &ConfigMap, after: &ConfigMap) -> Vec<String> {
     };
     // None means no limit.
     let bound = |configs: &ConfigMap, name: &str| configs.get(name)?.trim().parse::<u64>().ok();
+    let has_table = |configs| TableSettings::of(configs).is_some();
     let mut losses = Vec::new();
     for (name, policy, records) in BOUNDS {
-        let is_new = policy.is_some_and(|policy| policy == "delete" && !has(before, policy));
+        let is_new =
+            policy.map_or(!has_table(before) && has_table(after), |policy| policy == "delete" && !has(before, policy));
         let is_lower = |new: &u64| is_new || bound(before, name).is_none_or(|old| *new < old);
         if let Some(new) =
             bound(after, name).filter(is_lower).filter(|_| policy.is_none_or(|policy| has(after, policy)))
@@ -101,6 +104,13 @@ mod tests {
             ("cleanup.policy=compact delete.retention.ms=7", "cleanup.policy=compact delete.retention.ms=6", true),
             ("remote.storage.enable=true", "remote.storage.enable=false", true),
             ("", "chronik.table.retention.ms=5", true),
+            ("chronik.table.retention.ms=5", "chronik.table=append chronik.table.retention.ms=5", true),
+            (
+                "chronik.table=append chronik.table.retention.ms=5",
+                "chronik.table=upsert chronik.table.retention.ms=5",
+                false,
+            ),
+            ("", "chronik.table=append", false),
         ] {
             assert_eq!(!of_topic(&configs(before), &configs(after)).is_empty(), is_loss, "{before} to {after}");
         }
