@@ -7,9 +7,9 @@
 //!
 //! - `options`, `progress`
 //! - `budget`, `error`
-//! - `lease`, `requests`
+//! - `clocks`, `lease`, `requests`
 //! - `access`, `catalogue`, `chain`, `configs`, `point`, `protection`, `server_state`
-//! - `dispute`, `divergence`, `gains`, `hidden`, `schemas`, `successor`
+//! - `dispute`, `divergence`, `gains`, `hidden`, `mount`, `schemas`, `successor`
 //! - `left_behind`
 //! - `create`, `delete`, `restore`, `verify`
 //! - `follow`, `takeover`
