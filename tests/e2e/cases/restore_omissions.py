@@ -1,8 +1,6 @@
 """A restore names the topics and records that it leaves out, and neither a takeover nor an empty store ends a backup unseen."""
 
-import os
 import re
-import subprocess
 import time
 
 from confluent_kafka import TopicPartition
