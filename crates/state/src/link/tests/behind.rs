@@ -50,13 +50,13 @@ fn a_copy_that_retention_has_emptied_keeps_its_last_time() {
 #[test]
 fn a_time_from_a_clock_that_was_ahead_gives_way_to_the_next() {
     let (mut copier, mut stored) = (Copier::new(0), MirrorPartition::default());
-    assert_eq!(answer(&mut copier, &mut stored, (0, 50, 50), 900_000), 900_000);
-    assert_eq!(answer(&mut copier, &mut stored, (0, 50, 60), 890_000), 900_000, "clocks differ a little");
+    assert_eq!(answer(&mut copier, &mut stored, (0, 50, 50), 9_000_000), 9_000_000);
+    assert_eq!(answer(&mut copier, &mut stored, (0, 50, 60), 8_990_000), 9_000_000, "clocks differ a little");
     for mut copier in [copier, Copier::new(1)] {
         let mut stored = stored.clone();
-        assert_eq!(answer(&mut copier, &mut stored, (0, 50, 70), 2_000), MirrorPartition::UNKNOWN_MS);
-        assert_eq!(answer(&mut copier, &mut stored, (0, 70, 80), 3_000), 2_000);
-        assert_eq!((stored.complete_ms, stored.reached_ms()), (2_000, 2_000));
+        assert_eq!(answer(&mut copier, &mut stored, (0, 50, 70), 2_000_000), MirrorPartition::UNKNOWN_MS);
+        assert_eq!(answer(&mut copier, &mut stored, (0, 70, 80), 2_001_000), 2_000_000);
+        assert_eq!((stored.complete_ms, stored.reached_ms()), (2_000_000, 2_000_000));
     }
 }
 
