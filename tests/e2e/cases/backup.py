@@ -282,7 +282,7 @@ def topics_change_during_a_backup(cx):
     lacks = [f"the records of topic `{topic}` that were deleted during the backup" for topic in (deleted, shortened)]
     equal(backups("verify", code=commands.INCOMPLETE)["lacks"], lacks)
     equal(backups("restore", first, "--prefix", "whole.")["lacks"], [])
-    restored = backups("restore", "--prefix", "r", "--skip", "groups", code=commands.INCOMPLETE)
+    restored = backups("restore", "--prefix", "r", code=commands.INCOMPLETE)
     equal((restored["topics"], restored["lacks"]), (3, lacks))
     equal(records(cx, f"r{shortened}"), records(cx, shortened))
     equal(records(cx, f"r{table}"), at_point, "compacted topics are read first")
