@@ -275,7 +275,7 @@ impl Round {
     async fn report_unchecked(&self, context: &Context, name: &str, rest: &str) {
         let Some(record) = context.tables.settled(name) else { return };
         let has_writer = context.tables.handles.metadata.image().tables().is_enabled(name);
-        let writer_waits = has_writer && record.reason().is_some() && !record.has_trouble(Kind::Unguarded);
+        let writer_waits = has_writer && !record.gets_rows();
         if !writer_waits && !record.has_damaged_file() && !record.has_trouble(Kind::Unchecked) {
             let rest =
                 format!("{rest}. Queries may fail too. Correct the store or the catalog; the check repeats by itself");

@@ -10,7 +10,7 @@ use chronik_state::ids::LogId;
 use chronik_state::metadata::Image;
 use chronik_state::table::{KeyScope, Kind, OpenFlaws, Phase, RETENTION_CONFIG, Table, TableSettings, Totals};
 use chronik_units::time::rfc3339;
-use futures_util::future::{join, join_all};
+use futures_util::future::{join_all, join3};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
@@ -76,7 +76,13 @@ impl Tables {
         let lags = Vec::from_iter(
             all.iter().map(|status| timeout_at(deadline, self.behind_offsets(&image, &status.topic, &places))),
         );
-        let (responses, lags) = join(join_all(delays), join_all(lags)).await;
+        let unread = Vec::from_iter(
+            all.iter().map(|status| timeout_at(deadline, self.unread_while_off(&image, &status.topic, &places))),
+        );
+        let (responses, lags, unread) = join3(join_all(delays), join_all(lags), join_all(unread)).await;
+        for (status, line) in all.iter_mut().zip(unread) {
+            status.reason = also(status.reason.take().into_iter().chain(line.ok().flatten()));
+        }
         let (mut delays, mut checks) = (BTreeMap::<String, i64>::new(), BTreeMap::<String, i64>::new());
         for response in responses.into_iter().flatten().flatten() {
             delays.extend(response.delays_ms);
@@ -103,6 +109,20 @@ impl Tables {
         own.filter_map(|name| recorded(&image, name))
             .map(|status| TableStatus { behind_ms: delay_ms(&status, &delays), ..status })
             .collect()
+    }
+
+    /// Names the offsets that a table lacks which is switched off. It may have been behind at that time.
+    async fn unread_while_off(&self, image: &Image, name: &str, places: &Semaphore) -> Option<String> {
+        let (topic, table) = image.topic(name).zip(image.tables().table(name))?;
+        if image.tables().is_enabled(name) || table.phase == Phase::Deleting || table.head.topic_id != topic.id {
+            return None;
+        }
+        let _place = places.acquire().await;
+        let ends = Vec::from_iter(self.source.high_watermarks(topic).await.into_iter().map(Result::ok));
+        let offsets = table.lacked_offsets(topic.id, &ends);
+        (offsets > 0).then(|| {
+            format!("the table lacks the last offsets of its topic ({offsets}), and retention does not wait until it is switched on")
+        })
     }
 
     /// Also returns whether the table has all records. Those in and behind an open transaction have no stable offsets.
@@ -150,9 +170,14 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
     let Totals { rows, bad_rows, files, bytes, .. } = table.head.totals;
     let own_topic = image.topic(name).filter(|topic| settings.is_some() || topic.id == table.head.topic_id);
     let stale_rows = table.stale_rows(own_topic.map_or(KeyScope::Auto, |topic| KeyScope::of(&topic.configs)));
-    let flaws = || flaws(&table, image.open_table_flaws(name), settings?.key_scope).filter(|_| state == "running");
     let has_namesake = own_topic.is_none() && image.topic(name).is_some_and(|topic| !table.has_original_of(topic));
-    let while_off = || flaws_while_off(&table, stale_rows, has_namesake).filter(|_| state == "off");
+    // `table resume` acknowledges them also beside a trouble, so the text has to name them then.
+    let flaws = match settings {
+        _ if ["stopped", "deleting"].contains(&state) => None,
+        Some(_) if table.phase != Phase::Running => None,
+        Some(settings) => flaws(&table, image.open_table_flaws(name), settings.key_scope),
+        None => flaws_while_off(&table, stale_rows, has_namesake),
+    };
     let complete_ms = settings.and(head).map(|head| head.complete_ms).filter(|ms| *ms > 0);
     let for_readers = head
         .filter(|_| ["running", "off"].contains(&state))
@@ -160,14 +185,17 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
         .flat_map(|head| wrong_dates(head.committed_ms).into_iter().chain(cut_location(&head.metadata_location)));
     let has_retention =
         own_topic.and_then(|topic| topic.configs.get(RETENTION_CONFIG)).is_some_and(|ms| ms.trim() != "-1");
-    let unexpired = (has_retention && state == "off")
-        .then(|| format!("no row expires by {RETENTION_CONFIG} while the table is off"));
-    let remarks = trouble.or_else(flaws).or_else(while_off).into_iter().chain(for_readers).chain(unexpired);
+    let is_paused = settings.is_none() || state == "stopped" || (state == "waiting" && !table.gets_rows());
+    let unexpired = (has_retention && is_paused && state != "deleting").then(|| {
+        let verb = if state == "waiting" && settings.is_some() { "rows may outlast" } else { "no row expires by" };
+        format!("{verb} {RETENTION_CONFIG} while the table is {state}")
+    });
+    let remarks = trouble.into_iter().chain(flaws).chain(for_readers).chain(unexpired);
     Some(TableStatus {
         topic: name.to_owned(),
         mode: if mode.is_upsert() { "upsert" } else { "append" },
         state,
-        reason: remarks.reduce(|text, next| format!("{text}. Also, {next}")),
+        reason: also(remarks),
         writer,
         location: head.and_then(|head| Some(head.metadata_location.rsplit_once("/metadata/")?.0.to_owned())),
         metadata_location: head.map(|head| head.metadata_location.clone()),
@@ -259,8 +287,8 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
 
 /// The same for a table that is switched off, or whose topic was deleted. Readers still get its rows.
 fn flaws_while_off(table: &Table, stale_rows: u64, has_namesake: bool) -> Option<String> {
-    let (bad_rows, guessed_rows) = (table.head.totals.bad_rows, table.guessed_rows());
-    let wrong = OpenFlaws { bad_rows, stale_rows, guessed_rows, ..OpenFlaws::default() }.summary();
+    let bad_rows = table.head.totals.bad_rows;
+    let wrong = OpenFlaws { bad_rows, stale_rows, ..table.open_flaws(KeyScope::Auto) }.summary();
     let missed = "records were deleted before the table got them. `table resume` acknowledges that";
     let namesake = "the table has the rows of an earlier topic of this name, and gets none of the present one. \
                     Set chronik.table on that topic, or run `table delete`";
@@ -269,5 +297,9 @@ fn flaws_while_off(table: &Table, stale_rows: u64, has_namesake: bool) -> Option
         has_namesake.then(|| namesake.to_owned()),
         wrong.map(|wrong| format!("the table {wrong}")),
     ];
-    flaws.into_iter().flatten().reduce(|text, next| format!("{text}. Also, {next}"))
+    also(flaws.into_iter().flatten())
+}
+
+fn also(remarks: impl Iterator<Item = String>) -> Option<String> {
+    remarks.reduce(|text, next| format!("{text}. Also, {next}"))
 }

@@ -10,7 +10,6 @@ use chronik_client::OffsetQuery;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::task::catch_panic;
 use chronik_state::backup::RESTORE_CONFIG;
-use chronik_state::clock::is_ahead;
 use chronik_state::ids::{Offset, TimestampMs, TopicId};
 use chronik_state::metadata::Topic;
 use chronik_state::table::{
@@ -588,11 +587,10 @@ async fn report_silent_store(context: &Context, name: &str) -> Infallible {
     }
 }
 
-/// A commit from the future shows that a clock was ahead. Retention has then gone by that clock too. It holds up no rows.
 fn early_expiry(record: &Table, settings: TableSettings) -> Option<Reason> {
-    (settings.retention_ms.is_some() && is_ahead(record.head.committed_ms, now_ms())).then(|| {
-        Reason::plain(&format!(
-            "a clock has shown {} while the table was written, so its retention may have removed rows early. Check the clocks of the \
+    record.may_have_expired_early(settings, now_ms()).then(|| {
+        Reason::of(Kind::EarlyExpiry, &format!(
+            ", because a clock has shown {} while the table was written. Check the clocks of the \
              nodes. `table rebuild` brings back the rows whose records the topic has, and earlier snapshots may have the others",
             rfc3339(record.head.committed_ms)
         ))

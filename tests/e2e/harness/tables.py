@@ -64,7 +64,7 @@ def resume(node, topic):
 
 
 def rebuild(cx, topic):
-    commands.run(cx, "table", "rebuild", topic, "--yes", "--http", f"127.0.0.1:{cx.broker.http_port}")
+    return commands.run(cx, "table", "rebuild", topic, "--yes", "--http", f"127.0.0.1:{cx.broker.http_port}")
 
 
 def delete(node, topic):

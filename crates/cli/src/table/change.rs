@@ -64,11 +64,7 @@ impl Change {
             print::remark(&format!("note: the writer will {question}"));
         }
         if self == Change::Rebuild && before["metadata_location"].is_string() {
-            print::remark(&format!(
-                "note: the files of the old table, whose metadata file is {}, stay as they are until the new table has been complete and without a \
-                 problem for `tables.snapshot_retention`",
-                cell(&before["metadata_location"])
-            ));
+            print::remark(&old_files(&before));
         }
         let exit = if arguments.no_wait { Exit::Done } else { self.wait(client, arguments, &before).await? };
         if keeps_files {
@@ -154,13 +150,28 @@ impl Change {
     }
 }
 
+/// Offers the replaced table as a way back only if the node has read it.
+fn old_files(table: &Json) -> String {
+    let location = cell(&table["metadata_location"]);
+    if table["columns"].is_null() {
+        return format!("warning: the node could not read the old table at {location}, so its rows may be gone");
+    }
+    format!(
+        "note: the files of the old table, whose metadata file is {location}, stay as they are until the new table has been \
+         complete and without a problem for `tables.snapshot_retention`"
+    )
+}
+
 /// Describes the rows that a rebuild cannot write again. `counts` are the topic's deleted and present offsets.
 fn loss(rows: u64, counts: Option<(u64, u64)>) -> String {
     let lost = "the rows of deleted or compacted records are lost";
     let Some((deleted, present)) = counts else { return format!("their number is unknown; {lost}") };
     let topic = format!("up to {present}, after {}", counted(deleted as usize, "deleted offset"));
-    match rows.saturating_sub(present) {
+    // In an upsert table, the present offsets may all be updates of one key.
+    let (least, most) = (rows.saturating_sub(present), rows.min(deleted));
+    let text = match least {
         0 => format!("{topic}; {lost}"),
         least => format!("{topic}; the table loses at least {}", counted(least as usize, "row")),
-    }
+    };
+    if most > least { format!("{text}; the deletions alone may cost {}", counted(most as usize, "row")) } else { text }
 }

@@ -332,7 +332,7 @@ fn replaced_configs(item: &ResourceConfigs, current: &ConfigMap) -> Result<Confi
     refuse_duplicate_keys(item.configs.iter().map(|(name, _)| name.as_str()))?;
     refuse_null_values(item.configs.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| name.as_str()))?;
     let mut configs = current.clone();
-    configs.retain(|name, _| STATE_CONFIGS.contains(&name.as_str()));
+    configs.retain(|name, _| STATE_CONFIGS.contains(&name.as_str()) || crate::table::guards_rows(current, name));
     configs.extend(item.configs.iter().cloned().filter_map(|(name, value)| Some((name, value?))));
     Ok(configs)
 }

@@ -119,6 +119,16 @@ pub fn has_foreign_ids_mark(configs: &ConfigMap) -> bool {
     configs.get(SUBJECTS_CONFIG).is_some_and(|value| value.split(',').any(|entry| entry.trim() == FOREIGN_IDS_MARK))
 }
 
+/// Returns whether the server or a restore may have set this config, to keep wrong rows out of the table. A tool that replaces all
+/// configs does not know of that.
+pub(crate) fn guards_rows(configs: &ConfigMap, name: &str) -> bool {
+    match name {
+        KEY_SCOPE_CONFIG => KeyScope::of(configs) == KeyScope::Topic,
+        SUBJECTS_CONFIG => has_foreign_ids_mark(configs),
+        _ => false,
+    }
+}
+
 /// Returns the topic whose ACLs a subject has.
 pub fn subject_topic(subject: &str) -> &str {
     let subject = without_context(subject);

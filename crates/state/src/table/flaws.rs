@@ -7,7 +7,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{KeyScope, KeyStamp, Kind, Phase, Progress, Table, TableRecord, TableSettings};
-use crate::ids::BrokerId;
+use crate::clock::is_ahead;
+use crate::ids::{BrokerId, TimestampMs};
 use crate::metadata::Image;
 use crate::metadata::record::Record;
 use crate::rule::{Rule, upheld};
@@ -137,6 +138,17 @@ impl Progress {
 }
 
 impl Table {
+    /// Returns whether the writer has no trouble that holds up its rows.
+    pub fn gets_rows(&self) -> bool {
+        let beside_rows = [Kind::Unguarded, Kind::Unchecked, Kind::EarlyExpiry];
+        self.reason().is_none() || beside_rows.into_iter().any(|kind| self.has_trouble(kind))
+    }
+
+    /// Returns whether retention may have gone by a clock that was ahead, as a commit from the future shows.
+    pub fn may_have_expired_early(&self, settings: TableSettings, now_ms: TimestampMs) -> bool {
+        settings.retention_ms.is_some() && is_ahead(self.head.committed_ms, now_ms)
+    }
+
     /// Returns the stale rows, which the key scope `partition` accepts.
     pub fn stale_rows(&self, key_scope: KeyScope) -> u64 {
         if key_scope == KeyScope::Partition { 0 } else { self.head.totals.stale_rows }
@@ -196,10 +208,7 @@ impl Image {
     pub fn table_troubles(&self) -> Vec<String> {
         let mut lines = Vec::from_iter(self.tables().troubles());
         for name in self.tables().names() {
-            let runs = |table: &Table| {
-                table.reason().is_none() || table.has_trouble(Kind::Unguarded) || table.has_trouble(Kind::Unchecked)
-            };
-            if self.tables().table(name).is_some_and(|table| runs(table) && table.missed_offsets() == 0) {
+            if self.tables().table(name).is_some_and(|table| table.gets_rows() && table.missed_offsets() == 0) {
                 lines.extend(self.open_table_flaws(name).summary().map(|summary| format!("{name} {summary}")));
             }
         }

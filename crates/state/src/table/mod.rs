@@ -44,7 +44,7 @@ pub use configs::{
     FOREIGN_IDS_MARK, INTERVAL_CONFIG, KEY_SCOPE_CONFIG, KeyScope, Mode, RETENTION_CONFIG, SUBJECTS_CONFIG,
     TABLE_CONFIG, TableSettings, UNWRAP_CONFIG, has_foreign_ids_mark, subject_topic, subjects,
 };
-pub(crate) use configs::{LEVEL_12_CONFIGS, check_table_configs};
+pub(crate) use configs::{LEVEL_12_CONFIGS, check_table_configs, guards_rows};
 pub use deletes::{DeadRows, are_keys_current, remaining_deletes, take_merged_deletes};
 pub use doubted_rows::DoubtedRows;
 pub(crate) use flaws::OUTSIDE_URL;

@@ -28,6 +28,8 @@ pub enum Kind {
     Unchecked,
     /// The table is written, although its store does not keep a copy of the node from it.
     Unguarded,
+    /// The table is written, and its retention has gone by a clock that was ahead.
+    EarlyExpiry,
     /// The node has the standing of a copy.
     OtherCopy,
     /// The topic was deleted with records that the table lacks.
@@ -78,6 +80,7 @@ impl Kind {
             Kind::DamagedFile => "the table has the damaged file",
             Kind::Unchecked => "the files of the table cannot be checked",
             Kind::Unguarded => "gets its rows, but a copy of its writer's disk could change it",
+            Kind::EarlyExpiry => "retention may have removed rows early",
             Kind::OtherCopy => "another copy of this node's disk has used the tables' store",
             Kind::DeletedTopic => "the topic was deleted while the table",
         }
@@ -89,7 +92,7 @@ impl Kind {
             Kind::OtherCopy | Kind::DeletedTopic => stored.starts_with(self.words()),
             Kind::DamagedFile => stored.contains(self.words()) && !is_old_unchecked(),
             Kind::Unchecked => stored.starts_with(self.words()) || is_old_unchecked(),
-            Kind::Stop(_) | Kind::Unguarded => stored.contains(self.words()),
+            Kind::Stop(_) | Kind::Unguarded | Kind::EarlyExpiry => stored.contains(self.words()),
         }
     }
 }
@@ -156,7 +159,8 @@ impl From<Stop> for Reason {
 
 /// Returns a text on one line, with underscores for the spaces within any stored words.
 fn escape(text: &str) -> String {
-    let others = [Kind::DamagedFile, Kind::Unchecked, Kind::Unguarded, Kind::OtherCopy, Kind::DeletedTopic];
+    let others =
+        [Kind::DamagedFile, Kind::Unchecked, Kind::Unguarded, Kind::EarlyExpiry, Kind::OtherCopy, Kind::DeletedTopic];
     let kinds = CAUSES.into_iter().map(|(cause, _)| Kind::Stop(cause)).chain(others);
     let stored = kinds.map(Kind::words).chain([NOTE]).chain(OLD_UNCHECKED).map(str::trim);
     stored

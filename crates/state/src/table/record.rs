@@ -359,6 +359,8 @@ impl Image {
             {
                 return Err("the table has not stopped, and has no missed offsets or wrong rows to acknowledge".into());
             }
+            // It repeats the command for the stop, and the status has not shown the flaws yet.
+            (Command::Resume, Phase::Resuming) if self.tables().is_enabled(name) => {}
             (Command::Resume, _) => {
                 table.acknowledged_offsets = table.head.totals.missed_offsets;
                 table.head.totals.has_guessed_order = false;

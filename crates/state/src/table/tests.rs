@@ -103,6 +103,22 @@ fn a_pending_rebuild_never_becomes_a_deletion() {
 }
 
 #[test]
+fn a_repeated_resume_acknowledges_nothing() {
+    let totals = Totals { bad_rows: 1, missed_offsets: 1, ..Totals::default() };
+    let head = Head { topic_id: LOG.topic, sequence: 1, totals, ..Head::default() };
+    let image =
+        applied(image_of(Table { phase: Phase::Resuming, head, ..Table::default() }), &[Record::of_version(13)]);
+    assert!(image.command_table("t", Command::Resume).unwrap().is_empty());
+}
+
+#[test]
+fn an_early_expiry_holds_up_no_rows() {
+    let early = Reason::of(Kind::EarlyExpiry, "");
+    assert!(with_trouble(Phase::Running, early.as_str()).gets_rows());
+    assert!(!with_trouble(Phase::Running, "the store is away").gets_rows());
+}
+
+#[test]
 fn only_a_further_guess_undoes_an_acknowledgement_of_guessed_rows() {
     let commit = |image: &Image, (sequence, guessed_rows, guessed_sequence)| {
         let flaws = Flaws { guessed_rows, ..Flaws::default() };
@@ -530,7 +546,9 @@ fn a_name_or_an_error_imitates_no_trouble() {
     for text in ["column `x may have\ngiven up records`", "x [`table resume` has accepted: truncation]"] {
         needs(Rule::TextsImitateNoTrouble, || accepted_after(Reason::plain(text).as_str()) == Accepted::NONE);
     }
-    for kind in [Kind::DamagedFile, Kind::Unchecked, Kind::Unguarded, Kind::OtherCopy, Kind::DeletedTopic] {
+    for kind in
+        [Kind::DamagedFile, Kind::Unchecked, Kind::Unguarded, Kind::EarlyExpiry, Kind::OtherCopy, Kind::DeletedTopic]
+    {
         let has_kind = |reason: Reason| with_trouble(Phase::Running, reason.as_str()).has_trouble(kind);
         assert!(has_kind(Reason::of(kind, " a, or its store or catalog is away: b")));
         needs(Rule::TextsImitateNoTrouble, || !has_kind(Reason::plain(kind.words())));

@@ -57,13 +57,18 @@ impl Table {
         self.phase == Phase::Running && self.trouble.is_none() && totals.has_counted_keys && totals.stale_rows == 0
     }
 
-    /// Returns the table after its topic is deleted with these `ends`, unless it has all records.
-    pub fn after_deletion(&self, topic_id: TopicId, ends: &[Option<Offset>]) -> Option<Table> {
+    /// Returns the number of offsets before the known `ends` that the table has not read.
+    pub fn lacked_offsets(&self, topic_id: TopicId, ends: &[Option<Offset>]) -> u64 {
         let offsets = if self.head.topic_id == topic_id { &self.head.offsets[..] } else { &[] };
         let lag = |(partition, end): (usize, &Option<Offset>)| {
             u64::try_from(end.unwrap_or(0) - offsets.get(partition).unwrap_or(&0)).unwrap_or(0)
         };
-        let missed = ends.iter().enumerate().map(lag).fold(0, u64::saturating_add);
+        ends.iter().enumerate().map(lag).fold(0, u64::saturating_add)
+    }
+
+    /// Returns the table after its topic is deleted with these `ends`, unless it has all records.
+    pub fn after_deletion(&self, topic_id: TopicId, ends: &[Option<Offset>]) -> Option<Table> {
+        let missed = self.lacked_offsets(topic_id, ends);
         let lacked = match (missed, ends.contains(&None)) {
             _ if !upheld(Rule::DeletionsCountMissedOffsets) => return None,
             (0, false) => return None,
