@@ -44,6 +44,8 @@ pub enum Error {
     Replaced { partition: String },
     #[error("two topics would be restored as `{0}`")]
     SameName(String),
+    #[error("topic `{0}` has two new names, and a restore makes one copy")]
+    TwoNames(String),
     #[error("topic `{0}` is not among the restored topics")]
     NotRestored(String),
     /// The cluster refuses a config of a topic in the backup.

@@ -7,8 +7,8 @@
 //!
 //! - `options`, `progress`
 //! - `budget`, `error`
-//! - `clocks`, `lease`, `requests`
-//! - `access`, `catalogue`, `chain`, `configs`, `point`, `protection`, `server_state`
+//! - `lease`, `requests`
+//! - `access`, `catalogue`, `chain`, `clocks`, `configs`, `point`, `protection`, `server_state`
 //! - `dispute`, `divergence`, `gains`, `hidden`, `mount`, `schemas`, `successor`
 //! - `left_behind`
 //! - `create`, `delete`, `restore`, `verify`

@@ -52,6 +52,8 @@ pub struct RestoreOptions {
     pub until_text: Option<String>,
     /// How far the clock that dates the points is ahead of this machine's. The restore finds that itself.
     pub clock_offset_ms: i64,
+    /// The same for the clocks of the cluster, by which retention deletes the restored records.
+    pub cluster_clock_offset_ms: i64,
     /// Accepts a point that is not exact.
     pub newest: bool,
     /// The entry that a node restores at its start.
@@ -125,6 +127,11 @@ impl RestoreOptions {
     /// Returns the present by the clock that dates the points.
     pub(crate) fn now_ms(&self) -> i64 {
         chronik_units::time::now_ms().saturating_add(self.clock_offset_ms)
+    }
+
+    /// Returns the present by the clocks of the cluster.
+    pub(crate) fn cluster_now_ms(&self) -> i64 {
+        chronik_units::time::now_ms().saturating_add(self.cluster_clock_offset_ms)
     }
 
     /// The restore of a single topic must not bring back a deleted user or permission unasked.

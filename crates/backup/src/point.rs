@@ -205,8 +205,17 @@ impl Point {
 
 /// Returns, for each compacted log that the nodes lead, the offset before which records may have replaced older ones.
 pub(crate) async fn compacted_ends(cluster: &Cluster, nodes: &[i32]) -> BTreeMap<LogKey, End> {
-    let answers =
-        ask_all(cluster, nodes, BackupQuery { action: Action::Compaction.into(), ..BackupQuery::default() }).await;
+    ask_for_ends(cluster, nodes, Action::Compaction).await
+}
+
+/// Returns the offsets before which clients have deleted records, as far as the present leaders remember and tell them.
+pub(crate) async fn deleted_ends(cluster: &Cluster) -> BTreeMap<LogKey, End> {
+    let nodes = Vec::from_iter(cluster.metadata(Topics::None).await.unwrap_or_default().brokers.into_keys());
+    ask_for_ends(cluster, &nodes, Action::Deletions).await
+}
+
+async fn ask_for_ends(cluster: &Cluster, nodes: &[i32], action: Action) -> BTreeMap<LogKey, End> {
+    let answers = ask_all(cluster, nodes, BackupQuery { action: action.into(), ..BackupQuery::default() }).await;
     ends_of(&answers.into_iter().filter_map(|(node, answer)| Some((node, answer.ok()?))).collect())
 }
 

@@ -7,6 +7,7 @@ use chronik_client::messages::ListTransactionsRequest;
 use chronik_client::{ApiKey, Cluster, ClusterError, ErrorCode, NodeClient, To, Topics, Versions, message};
 use chronik_state::partition::compaction::Expiry;
 use chronik_units::time::now_ms;
+use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 
 use crate::{OperationError, if_served};
@@ -17,6 +18,10 @@ pub type Answer = Result<BackupReply, &'static str>;
 /// The expiries of a node's replicas, by topic ID and partition, with times of this process's clock.
 pub type Expiries = BTreeMap<(u128, i32), Expiry>;
 
+/// Follows the journal's URL in the trouble of a writer that misses it. Released nodes tell that only by these words.
+pub const DISAPPEARED: &str = "has disappeared";
+pub const MOUNT: &str =
+    "Mount its file system. If the journal is lost, `chronik-server backup take-over` begins a new one";
 const UNSUPPORTED: &str = "a broker is not Chronik 0.13 or later, and cannot hold its transactions";
 const DENIED: &str = "the user lacks ClusterAction on the cluster, which a hold of the transactions needs";
 
@@ -32,6 +37,10 @@ pub async fn ask(cluster: &Cluster, to: To<'_>, query: BackupQuery) -> Result<An
 /// Returns the status of the node that writes the journal, or else that of another node. None without a continuous backup.
 pub async fn journal_status(cluster: &Cluster) -> Option<JournalStatus> {
     reply_of_writer(cluster).await?.status
+}
+
+pub fn has_disappeared(status: &JournalStatus) -> bool {
+    status.trouble.as_ref().is_some_and(|trouble| trouble.contains(DISAPPEARED))
 }
 
 async fn reply_of_writer(cluster: &Cluster) -> Option<BackupReply> {
@@ -55,19 +64,25 @@ pub async fn journal_status_of(cluster: &Cluster, node_id: i32) -> Option<Journa
     ask(cluster, To::Broker(node_id), status_query()).await.ok()?.ok()?.status
 }
 
-/// Returns how far the clock of a node is at least ahead of this machine's, or behind it if negative. Returns none if the broker
-/// does not tell its time, or the user may not describe the cluster.
-pub async fn clock_offset_ms(cluster: &Cluster) -> Option<i64> {
-    let asked_ms = now_ms();
-    offset_ms(&ask(cluster, To::Any, status_query()).await.ok()?.ok()?, asked_ms)
+/// Returns how far the clock of each node is at least ahead of this machine's, or behind it if negative. Leaves out the brokers
+/// that do not tell their time, which is all of them if the user may not describe the cluster.
+pub async fn clock_offsets_ms(cluster: &Cluster) -> Vec<i64> {
+    let brokers = cluster.metadata(Topics::None).await.unwrap_or_default().brokers;
+    let asked = brokers.into_keys().map(|id| async move {
+        let asked_ms = now_ms();
+        offset_ms(&ask(cluster, To::Broker(id), status_query()).await.ok()?.ok()?, asked_ms)
+    });
+    join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// The same for the node that writes the journal at `url`.
-pub async fn writer_clock_offset_ms(cluster: &Cluster, url: &str) -> Option<i64> {
+/// Returns the status of the journal at `url`, and that offset if the node which has answered writes the journal.
+pub async fn journal_status_at(cluster: &Cluster, url: &str) -> Option<(JournalStatus, Option<i64>)> {
     let asked_ms = now_ms();
     let reply = reply_of_writer(cluster).await?;
-    reply.status.as_ref().filter(|status| status.url == url && status.writing_ms.is_some())?;
-    offset_ms(&reply, asked_ms)
+    let offset_ms = offset_ms(&reply, asked_ms);
+    let status = reply.status.filter(|status| status.url == url)?;
+    let offset_ms = status.writing_ms.and(offset_ms);
+    Some((status, offset_ms))
 }
 
 fn offset_ms(reply: &BackupReply, asked_ms: i64) -> Option<i64> {

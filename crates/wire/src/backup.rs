@@ -69,6 +69,8 @@ pub enum Action {
     Expiries = 8,
     /// Returns when the node's journal has these partitions up to their ends, or after `hold_ms`.
     Save = 9,
+    /// Returns, as the end of each log, the highest offset of a DeleteRecords that the node remembers.
+    Deletions = 10,
 }
 
 #[derive(Clone, PartialEq, Message)]

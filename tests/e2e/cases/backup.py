@@ -290,7 +290,7 @@ def topics_change_during_a_backup(cx):
 
 
 @case({"log.retention.check.interval.ms": "3600000"}, fresh=True, only_chronik=True)
-def a_purge_of_young_records_counts_behind_old_ones(cx):
+def a_purge_that_the_leader_has_forgotten_counts_for_young_records(cx):
     backups, producer = Backups(cx, S3(cx)), cx.producer()
     fill(cx, cx.topic(name="a"), 9)
     topics = [cx.topic(name=name, configs={"retention.ms": "86400000"}) for name in "bc"]
@@ -300,21 +300,39 @@ def a_purge_of_young_records_counts_behind_old_ones(cx):
     process = backups.start_held("PUT", "create")
     for offset, topic in enumerate(topics, 1):
         delete_before(cx, topic, offset)
+    cx.broker.stop()
+    cx.broker.start()
     backups.store.heal()
     equal(process.wait(60), commands.INCOMPLETE)
     equal(backups("verify", code=commands.INCOMPLETE)["lacks"], ["the records of topic `c` that were deleted during the backup"])
 
 
-@case(fresh=True, only_chronik=True)
+@case({"log.retention.check.interval.ms": "3600000"}, fresh=True, only_chronik=True)
+def a_purge_counts_whatever_the_retention_is(cx):
+    backups, producer = Backups(cx, S3(cx)), cx.producer()
+    fill(cx, cx.topic(name="a"), 9)
+    topics = [cx.topic(name="b", configs={"retention.bytes": "1000000000"}), cx.topic(name="c", configs={"retention.ms": "1000"})]
+    for topic in topics:
+        produce_all(producer, topic, [("x", "old"), ("y", "old")])
+    process = backups.start_held("PUT", "create")
+    for topic in topics:
+        delete_before(cx, topic, 1)
+    backups.store.heal()
+    equal(process.wait(60), commands.INCOMPLETE)
+    equal(backups("verify", code=commands.INCOMPLETE)["lacks"], [f"the records of topic `{topic}` that were deleted during the backup" for topic in topics])
+
+
+@case({"log.retention.check.interval.ms": "100"}, fresh=True, only_chronik=True)
 def a_backup_stays_complete_if_the_deleted_records_were_due(cx):
     backups, producer = Backups(cx, S3(cx)), cx.producer()
     fill(cx, cx.topic(name="a"), 9)
-    purged = [cx.topic(name="b", configs={"retention.bytes": "1000000000"}), cx.topic(name="c-repartition")]
-    for topic in purged:
+    limited, purged = cx.topic(name="b", configs={"retention.bytes": "1500", "segment.ms": "1"}), cx.topic(name="c-repartition")
+    for topic in limited, purged:
         produce_all(producer, topic, [("x", "old"), ("y", "old")])
+    delete_before(cx, limited, 1)
     empty, process = cx.topic(name="d"), backups.start_held("PUT", "create")
-    for topic in purged:
-        delete_before(cx, topic, 1)
+    delete_before(cx, purged, 1)
+    eventually(lambda: deliver(producer, limited, value="new" * 500) and records(cx, limited)[0].offset > 1, "retention deletes the old record")
     commands.run(cx, "topic", "delete", empty, "--yes")
     backups.store.heal()
     equal(process.wait(60), 0)

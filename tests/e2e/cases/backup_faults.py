@@ -40,6 +40,7 @@ def killed_commands_continue_with_a_directory(cx):
     store.delete(second)
     os.mkfifo(store.path / second)
     restore = ("restore", "--rename", f"{topic}=copy")
+    assert "two new names" in backups.run(*restore, "--rename", f"{topic}=other", code=2).error
     process = backups.start(*restore)
     wait_for_end(cx, "copy", CHUNK_RECORDS)
     process.kill()

@@ -143,6 +143,7 @@ def the_age_goes_on_with_a_new_leader_and_after_a_restart(cx):
         age_s, least_s = eventually(age, "a node is the writer", 90)
         assert age_s > least_s - 1, (age_s, least_s)
         equal(journal.problem("BACKUP_BEHIND")["severity"], "DEGRADED")
+        assert "is known yet" not in commands.run(cx, "cluster", "status", code=None).out
 
     eventually(lambda: journal.problem("BACKUP_BEHIND")["severity"] == "DEGRADED", "the backup is behind", 90)
     cx.cluster.metadata_leader().stop()

@@ -144,7 +144,7 @@ def an_empty_mount_point_gets_no_journal_unasked(cx):
     cx.broker.stop()
     journal.store.path.rename(cx.directory / "away")
     journal.store.path.mkdir()
-    journal.start().problem("BACKUP_STOPPED", "has disappeared")
+    assert "Mount its file system" in journal.start().problem("BACKUP_STOPPED", "has disappeared")["fix"]
     equal(journal.store.keys(), [])
     journal.backups("take-over", "--yes", "-b", cx.bootstrap)
     journal.wait()

@@ -165,3 +165,20 @@ def a_start_gives_up_no_minute_without_a_base(cx):
     assert "no base" in journal.backups("verify", code=INCOMPLETE)["lacks"][0]
     cx.broker.launch()
     assert cx.broker.process.wait(90) != 0 and "has changes up to" in cx.broker.log_tail()
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def the_time_of_a_base_restores_without_the_earlier_bases(cx):
+    journal, topic = Journal(cx, Directory(cx), base_interval="1s").start(), cx.topic(name="orders")
+    produce_lines(cx, topic, "saved")
+    journal.wait()
+    known = set(journal.store.keys("backups/manifests/"))
+    eventually(lambda: produce_lines(cx, topic, "later") or len(set(journal.store.keys("backups/manifests/")) - known) > 1, "bases follow", 90)
+    cx.broker.stop()
+    journal.attach(cx.broker, base_interval="1h").start()
+    journal.wait()
+    *earlier, base = journal.backups("list")
+    for gone in earlier:
+        journal.store.delete(f"backups/manifests/{gone['id']}.manifest")
+    journal.backups.run("restore", topic, "--prefix", "old.", "--until", base["point_ms"])
+    equal(topic_values(cx, "old.orders")[0], "saved")

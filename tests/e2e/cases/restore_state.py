@@ -285,3 +285,22 @@ def a_restore_that_leaves_a_running_mirror_out_is_incomplete(cx):
     assert "mirror `orders`" in lacks, lacks
     backups("restore", "orders", "--prefix", "saved.")
     equal(west.values("saved.orders"), ["saved"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_mirror_from_an_earlier_backup_hides_no_records_of_a_later_one(cx):
+    east, west = linked(cx)
+    backups, saved = Backups(west, Directory(west)), []
+    topic = east.topic(name="orders")
+    for value in "first", "second":
+        east.write(topic, value)
+        wait_until_equal(east, west, topic)
+        saved.append(backups("create")["backup"])
+    east.stop()
+    lose(west)
+    west.start()
+    backups("restore", "--backup", saved[0])
+    equal(backups("restore", "--backup", saved[0])["lacks"], [])
+    [lacks] = backups("restore", code=commands.INCOMPLETE)["lacks"]
+    assert "mirror `orders`" in lacks, lacks

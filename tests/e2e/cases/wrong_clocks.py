@@ -1,5 +1,6 @@
 """A node or a command runs with a wrong date."""
 
+import json
 import time
 
 from harness import clocks, commands
@@ -8,6 +9,7 @@ from harness.commands import INCOMPLETE, REFUSED
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines, set_variables, topic_values
 from harness.links import Site, start, wait_until_equal
+from harness.records import deliver
 from harness.registry import breadth, case, needs
 from harness.security import Security
 from harness.store import S3, Directory
@@ -86,6 +88,41 @@ def a_backup_is_incomplete_if_the_clocks_of_its_command_and_the_cluster_differ(c
 
 @breadth
 @needs("faketime")
+@case(nodes=3, **OWN)
+def the_wrong_clock_of_one_node_leaves_a_backup_complete(cx):
+    backups = Backups(cx, Directory(cx))
+    produce_lines(cx, cx.topic(), "a")
+    for node in cx.cluster.nodes:
+        node.stop()
+        set_variables(node, **clocks.shifted("+5m"))
+        node.start()
+        backups.run("create")
+        node.stop()
+        set_variables(node)
+        node.start()
+
+
+@breadth
+@needs("faketime")
+@case(**OWN)
+def a_restore_names_the_later_backup_of_a_slow_clock(cx):
+    backups, topic = Backups(cx, S3(cx)), cx.topic(name="orders", configs={"retention.ms": "-1"})
+    produce_lines(cx, topic, "a")
+    backups.run("create", variables=clocks.shifted("+55"))
+    stored_s = int(time.time())
+    eventually(lambda: int(time.time()) > stored_s, "the store's clock has gone on")
+    produce_lines(cx, topic, "b")
+    unnoticed = json.loads(backups.run("create", "-o", "json", variables=clocks.shifted("-55")).out)["backup"]
+    [lacks] = backups("restore", topic, "--prefix", "old.", code=INCOMPLETE)["lacks"]
+    assert lacks.endswith(f"--backup {unnoticed}"), lacks
+    slow = json.loads(backups.run("create", "-o", "json", variables=clocks.shifted("-5m"), code=INCOMPLETE).out)["backup"]
+    assert f"--backup {slow}" in backups.run("restore", topic, "--prefix", "new.", code=REFUSED).error
+    backups.run("restore", topic, "--prefix", "new.", "--backup", slow, code=INCOMPLETE)
+    equal(topic_values(cx, "new.orders"), ["a", "b"])
+
+
+@breadth
+@needs("faketime")
 @case(**OWN)
 def a_restore_of_the_own_journal_goes_by_the_clock_of_the_cluster(cx):
     journal = Journal(cx, S3(cx)).start()
@@ -98,8 +135,12 @@ def a_restore_of_the_own_journal_goes_by_the_clock_of_the_cluster(cx):
     ahead = clocks.shifted("+5m")
     until_ms = int(time.time() * 1000) + 120_000
     assert "lies in the future" in journal.backups.run("restore", "--until", until_ms, "--prefix", "no.", variables=ahead, code=REFUSED).error
-    journal.backups.run("restore", "--until", f"-{int((time.time() - before_s) * 1000)}ms", "--prefix", "old.", variables=ahead)
-    equal(topic_values(cx, "old.orders"), ["right"])
+    for prefix, variables in ("old.", ahead), ("slow.", clocks.shifted("-2h")):
+        until = f"-{int((time.time() - before_s) * 1000)}ms"
+        restored = journal.backups.run("restore", "orders", "--until", until, "--prefix", prefix, "-o", "json", variables=variables)
+        equal(topic_values(cx, f"{prefix}orders"), ["right"])
+    journal.backups.run("restore", "orders", "--until", json.loads(restored.out)["point"], "--prefix", "again.")
+    equal(topic_values(cx, "again.orders"), ["right"])
     journal.store.fail("forbidden", methods=("PUT",), path="/journal/")
     produce_lines(cx, "orders", "unsaved")
     eventually(lambda: journal.status()["backup"]["lag_ms"] > 13_000, "the journal is far behind", WAIT_S)
@@ -129,3 +170,34 @@ def a_base_from_the_future_hides_no_revocation(cx):
     journal.start()
     for point in ("--until", before), ("--backup", backup):
         assert "revocations" in journal.backups.run("restore", *point, code=REFUSED).error
+
+
+@breadth
+@needs("faketime")
+@case(**OWN)
+def a_restore_judges_retention_as_the_nodes_do(cx):
+    backups, topic = Backups(cx, S3(cx)), cx.topic(configs={"retention.ms": "-1"})
+    deliver(cx.producer(), topic, value="old", timestamp=int(time.time() * 1000) - 90 * 60_000)
+    backup = backups("create")["backup"]
+    restore = ("restore", topic, "--backup", backup, "--prefix", "new.", "--dry-run", "--set")
+    for config, variables in ("retention.ms=3600000", clocks.shifted("-2h")), ("retention.ms= 3600000", None):
+        assert "they have expired" in backups.run(*restore, config, variables=variables, code=INCOMPLETE).out
+    assert "retention" not in backups.run(*restore, "retention.ms=86400000", variables=clocks.shifted("+2d")).error
+
+
+@breadth
+@needs("faketime")
+@case(**OWN)
+def a_restore_warns_of_a_revocation_in_the_backup_of_a_slow_clock(cx):
+    backups, node = Backups(cx, S3(cx)), cx.broker
+    node.stop()
+    Security(cx).attach(node, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    node.start()
+    grant = ("--user", "eve", "--operation", "Read", "--topic", cx.topic())
+    commands.run(cx, "acl", "add", *grant)
+    earlier = backups("create", "--skip", "users")["backup"]
+    commands.run(cx, "acl", "remove", *grant, "--yes")
+    backups.run("create", "--skip", "users", variables=clocks.shifted("-5m"), code=INCOMPLETE)
+    destroy(cx, [node])
+    node.start()
+    assert "has a wrong time" in backups.run("restore", "--backup", earlier, "--skip", "users").error

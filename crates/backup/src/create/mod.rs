@@ -156,7 +156,10 @@ async fn create(
     let lost = confirmed.iter().flatten().filter(|copy| copy.has_lost_records).map(|copy| copy.source.topic);
     manifest.summary.diverges_from = earlier.warn_of_lost(lost, observer);
     let copies = Vec::from_iter(confirmed.into_iter().flatten());
-    manifest.summary.lacks.extend(young.iter().flat_map(|young| find_deleted(&topics, &copies, young)));
+    if let Some(young) = &young {
+        let purged = Box::pin(young.purged(&topics, &start_offsets(&copies), cluster)).await;
+        manifest.summary.lacks.extend(purged.iter().map(|topic| lacks_deleted(&topic.name)));
+    }
     complete(&mut manifest, copies, observer);
     Box::pin(tombstones::check(&mut manifest, &missed, compacted_for, cluster, observer)).await;
     repository.commit(&manifest).await?;
@@ -202,19 +205,8 @@ fn reused_bytes(manifest: &Manifest, inventory: &Inventory) -> u64 {
     chunks.filter(|(key, bytes)| inventory.get(key) == Some(bytes)).map(|(_, bytes)| bytes).sum()
 }
 
-/// Returns a line for each topic from which a client has deleted records of the point before their copy.
-fn find_deleted(topics: &[Topic], copies: &[PartitionCopy<'_>], young: &YoungRecords) -> Vec<String> {
-    let start =
-        |copy: &PartitionCopy<'_>| ((copy.source.topic.id.clone(), copy.source.index), copy.partition.start_offset);
-    let starts = BTreeMap::from_iter(copies.iter().map(start));
-    let has_lost_records = |topic: &&Topic| {
-        let had_records = topic.partitions.iter().any(|saved| saved.start_offset < saved.end_offset);
-        (0..topic.partitions.len() as i32).any(|index| match starts.get(&(topic.id.clone(), index)) {
-            Some(start_offset) => young.show_purge(topic, index, *start_offset),
-            None => had_records,
-        })
-    };
-    topics.iter().filter(has_lost_records).map(|topic| lacks_deleted(&topic.name)).collect()
+fn start_offsets(copies: &[PartitionCopy<'_>]) -> BTreeMap<(String, i32), i64> {
+    copies.iter().map(|copy| ((copy.source.topic.id.clone(), copy.source.index), copy.partition.start_offset)).collect()
 }
 
 /// Enters the copied partitions, and drops the topics that were deleted meanwhile.

@@ -1,18 +1,19 @@
 //! Tells a client's deletion of records from retention, when one of them overtakes the copy of a partition.
 //!
-//! Deleted records have no timestamps any more. So the backup first notes a record of each partition that retention will keep.
+//! A leader remembers DeleteRecords, but a new one does not, and Apache Kafka does not tell. So the backup first notes a record of
+//! each partition that retention will keep.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use chronik_client::{Cluster, OffsetQuery};
-use chronik_state::backup::copy::{Retention, is_repartition_topic};
+use chronik_state::backup::copy::{Retention, Shortening, is_repartition_topic};
 use chronik_state::link::MIRROR_CONFIG;
 use chronik_tier::backup::Topic;
 use chronik_units::time::now_ms;
 
-/// A search by time may need the tiered store, which the backup itself may not.
-const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::point::{deleted_ends, parse_id};
+use crate::requests::briefly;
+
 /// A copy that takes longer may be overtaken by retention anywhere.
 const COPY_MS_MAX: i64 = 86_400_000;
 
@@ -29,26 +30,57 @@ impl YoungRecords {
             let query = OffsetQuery::at(now_ms() - time_ms + (time_ms / 2).min(COPY_MS_MAX));
             wanted.extend(filled.map(|(index, _)| ((topic.name.clone(), index), query)));
         }
-        cluster.restart_deadline();
-        let listed = cluster.with_total_timeout(SEARCH_TIMEOUT).offsets(wanted).await;
-        cluster.restart_deadline();
+        // A search by time may need the tiered store, which the backup itself may not.
+        let listed = briefly(cluster, async |cluster| cluster.offsets(wanted).await).await;
         let found = listed.into_iter().filter_map(|(place, listed)| Some((place, listed.ok()?)));
         YoungRecords(found.filter_map(|(place, it)| Some((place, it.offset.zip(it.timestamp_ms)?))).collect())
     }
 
-    /// Returns whether a client has deleted records that `topic` had at the point, if a partition now begins at `start_offset`.
-    pub(super) fn show_purge(&self, topic: &Topic, index: i32, start_offset: i64) -> bool {
-        let saved = &topic.partitions[index as usize];
-        let deleted = self.0.get(&(topic.name.clone(), index)).filter(|(offset, _)| *offset < start_offset);
-        let age_ms = deleted.map(|(_, timestamp_ms)| now_ms().saturating_sub(*timestamp_ms));
-        saved.start_offset < start_offset.min(saved.end_offset) && retention(topic).is_some_and(|it| it.keeps(age_ms))
+    /// Returns the topics from which a client has deleted records of the point. `starts` has the copied partitions by the IDs of
+    /// their topics, and lacks those of a deleted topic.
+    pub(super) async fn purged<'a>(
+        &self,
+        topics: &'a [Topic],
+        starts: &BTreeMap<(String, i32), i64>,
+        cluster: &Cluster,
+    ) -> Vec<&'a Topic> {
+        let (mut purged, mut deleted) = (Vec::new(), None);
+        for topic in topics {
+            for (index, saved) in (0..).zip(&topic.partitions) {
+                let start_offset = starts.get(&(topic.id.clone(), index));
+                let young = self.0.get(&(topic.name.clone(), index));
+                let mut shortening = Shortening {
+                    at_point: saved.start_offset..saved.end_offset,
+                    start_offset: start_offset.copied().unwrap_or(i64::MAX),
+                    deleted_end_offset: None,
+                    witness: young.map(|(offset, timestamp_ms)| (*offset, now_ms().saturating_sub(*timestamp_ms))),
+                };
+                if !shortening.has_lost_records() || (start_offset.is_some() && is_purged_by_design(topic)) {
+                    continue;
+                }
+                if deleted.is_none() {
+                    deleted = Some(briefly(cluster, deleted_ends).await);
+                }
+                let end = deleted.as_ref().and_then(|ends| ends.get(&(parse_id(&topic.id), index)));
+                shortening.deleted_end_offset = end.map(|end| end.end_offset);
+                if start_offset.is_none() || shortening.is_purge(retention(topic)) {
+                    purged.push(topic);
+                    break;
+                }
+            }
+        }
+        purged
     }
 }
 
-/// Returns `None` if compaction, a link or Kafka Streams delete records too, or the limits are unknown.
+/// Kafka Streams and links delete the records that they no longer need.
+fn is_purged_by_design(topic: &Topic) -> bool {
+    is_repartition_topic(&topic.name) || topic.link_configs.contains_key(MIRROR_CONFIG)
+}
+
+/// Returns `None` if something else deletes records too, or the limits are unknown.
 fn retention(topic: &Topic) -> Option<Retention> {
     let limit = |name: &str| topic.retention.get(name)?.parse::<i64>().ok().map(|limit| (limit >= 0).then_some(limit));
-    let has_other_cleanup =
-        topic.is_compacted() || is_repartition_topic(&topic.name) || topic.link_configs.contains_key(MIRROR_CONFIG);
+    let has_other_cleanup = topic.is_compacted() || is_purged_by_design(topic);
     (!has_other_cleanup).then_some(Retention { time_ms: limit("retention.ms")?, size_bytes: limit("retention.bytes")? })
 }

@@ -12,7 +12,7 @@ use chronik_state::backup::sources::ENTRY_MARK;
 use chronik_state::backup::{AUTOMATIC, RESTORE_CONFIG};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
 use chronik_state::pattern::matches;
-use chronik_tier::backup::{Manifest, Repository, Topic};
+use chronik_tier::backup::{Manifest, Repository, Summary, Topic};
 use chronik_units::text::harmless;
 use chronik_units::time::rfc3339;
 
@@ -154,7 +154,17 @@ pub(super) async fn make(
     while let Some(head) = found
         && let Some(mut number) = head.choose(options.newest).filter(|number| *number >= last.first_point_number)
     {
-        let (mut point, mut reached_number, mut has_later_records) = (load(number).await?, number, false);
+        let loaded = load(number).await;
+        // The points need the earlier base until they have adopted the next one.
+        let has_it =
+            |base: &Summary| last.owns_base(base.journal_id) && (head.time_ms..=until_ms).contains(&base.point_ms);
+        if matches!(loaded, Err(Error::BrokenJournal { .. }))
+            && options.until_ms.is_some()
+            && summaries.iter().any(has_it)
+        {
+            break;
+        }
+        let (mut point, mut reached_number, mut has_later_records) = (loaded?, number, false);
         let mut precedes_deletion = wanted == Wanted::BeforeDeletion;
         if let Some(newest_number) =
             head.newest_number.filter(|newest| *newest > number && !options.transfer.topics.is_empty())

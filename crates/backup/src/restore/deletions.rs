@@ -8,7 +8,7 @@ use chronik_operations::patterns::Patterns;
 use chronik_tier::backup::journal::{Entry, LogChange};
 use chronik_tier::backup::{Manifest, Summary, Topic};
 use chronik_units::text::{harmless, listed};
-use chronik_units::time::{now_ms, rfc3339};
+use chronik_units::time::rfc3339;
 
 use super::gaps::{Gap, Sources};
 use super::tail::Tail;
@@ -155,7 +155,7 @@ pub(super) async fn name(
     }
     // The cluster has not kept their ends.
     let (seen_ms, gone_ms) = match live {
-        Some((_, seen_ms)) => (seen_ms, now_ms()),
+        Some((_, seen_ms)) => (seen_ms, options.now_ms()),
         None => (next.previous_ms.unwrap_or(summary.point_ms), next.head.time_ms),
     };
     let line = format!(

@@ -12,6 +12,7 @@ use chronik_units::text::harmless;
 use super::skipped::{has_skipped, lacks_skipped};
 use crate::catalogue::{Catalogue, id_at};
 use crate::chain::Chain;
+use crate::clocks::is_misdated;
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::progress::Observer;
@@ -108,15 +109,18 @@ fn candidates(
     let mut candidates = Vec::new();
     for summary @ Summary { id, cluster_id, .. } in &catalogue.summaries {
         let is_related = *cluster_id == point.cluster_id;
+        let may_be_later = is_related && is_misdated(summary) && summary.point_ms < point.point_ms;
+        let point_ms = if may_be_later { point.point_ms + 1 } else { summary.point_ms };
         let standing = match (is_related, is_last) {
             _ if has_skipped(summary, part) => continue,
+            _ if may_be_later => Standing::Doubtful,
             (_, true) => Standing::Doubtful,
             (true, false) => Standing::Own,
             (false, false) => Standing::Successor,
         };
         let (cluster_id, source) = (cluster_id.clone(), Source::Backup(id.clone()));
         let has_users = !has_skipped(summary, Part::Users);
-        candidates.push(Candidate { point_ms: summary.point_ms, cluster_id, source, standing, has_users, is_related });
+        candidates.push(Candidate { point_ms, cluster_id, source, standing, has_users, is_related });
     }
     let end_ms = entries.iter().map(|entry| entry.head.last_change_ms()).max();
     candidates.retain(|it| it.standing != Standing::Doubtful || Some(it.point_ms) > end_ms);

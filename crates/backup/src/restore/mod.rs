@@ -21,6 +21,7 @@ mod last_access;
 mod last_state;
 mod later;
 mod maker;
+mod misdated;
 mod missing_offsets;
 mod moved;
 mod newer;
@@ -73,6 +74,8 @@ const LAST_LOOK_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Restored {
     /// Reduced to the restored contents under their new names.
     pub manifest: Manifest,
+    /// The time of the restored state.
+    pub point_ms: i64,
     /// The sizes of the journal's parts that follow its chunks.
     pub part_bytes: Vec<u64>,
     /// The sources that the restore pins in the store.
@@ -152,9 +155,10 @@ async fn restore(
     topics::validate(cluster, &missing).await?;
     state::write(cluster, &contents.state.records, true).await?;
     // Manifests have only the newest timestamp of a chunk, and entries the time of arrival. The copy finds the older batches.
+    let expires_soon = |topic: &Topic, time_ms: i64| retention::expires_soon(topic, time_ms, options.cluster_now_ms());
     let is_expiring = |topic: &&Topic| {
         let times = topic.chunks().map(|(_, chunk)| chunk.max_timestamp_ms);
-        times.chain(tail.first_ms.get(&topic.id).copied()).any(|time_ms| retention::expires_soon(topic, time_ms))
+        times.chain(tail.first_ms.get(&topic.id).copied()).any(|time_ms| expires_soon(topic, time_ms))
     };
     let (warned, others): (Vec<_>, Vec<_>) = contents.topics.iter().partition(is_expiring);
     let oversized = Vec::from_iter(contents.topics.iter().filter(|topic| retention::is_oversized(topic)));
@@ -212,9 +216,10 @@ async fn restore(
         Some(_) if tail.is_written_here => Vec::new(),
         Some(_) => vec![Pinned::Point(tail.exact_number.unwrap_or(tail.number))],
     };
+    let point_ms = summary.point_ms.min(options.until_ms.unwrap_or(i64::MAX));
     if options.transfer.dry_run {
         summary.lacks.extend(busy_groups);
-        return Ok(Restored { manifest: Manifest { summary, contents }, part_bytes, pinned });
+        return Ok(Restored { manifest: Manifest { summary, contents }, point_ms, part_bytes, pinned });
     }
     let journal = tail
         .adoption_number
@@ -237,7 +242,8 @@ async fn restore(
             }
             copied => copied?,
         };
-        let found = Vec::from_iter(others.into_iter().filter(|topic| ages.expiring.contains(&topic.id)));
+        let is_found = |topic: &&Topic| ages.oldest_ms.get(&topic.id).is_some_and(|ms| expires_soon(topic, *ms));
+        let found = Vec::from_iter(others.into_iter().filter(is_found));
         retention::warn_after_copy(&found, "retention.ms", observer);
         let found = Box::pin(retention::found_oversized(cluster, &contents.topics, &ages)).await?;
         retention::warn_of_size(found, observer);
@@ -249,9 +255,9 @@ async fn restore(
         }
         let mut lacks = groups::restore(cluster, &contents.groups, options.is_whole()).await?;
         if retention::reports_expiry(options, options.until_ms.is_some()) {
-            let until_ms = options.until_ms.filter(|_| tail.adoption_number.is_none());
+            let times_ms = (options.until_ms.filter(|_| tail.adoption_number.is_none()), options.cluster_now_ms());
             let expired =
-                retention::expired(contents.topics.iter(), until_ms, |topic| ages.newest_ms.get(&topic.id).copied());
+                retention::expired(contents.topics.iter(), times_ms, |topic| ages.newest_ms.get(&topic.id).copied());
             lacks.extend(expired.filter(|line| !summary.lacks.contains(line)));
         }
         lacks.extend(Box::pin(foreign_ids.release_tables(cluster)).await?);
@@ -305,7 +311,7 @@ async fn restore(
     })?;
     Box::pin(pins.remove(repository, observer)).await;
     summary.lacks.extend(lacks);
-    Ok(Restored { manifest: Manifest { summary, contents }, part_bytes, pinned })
+    Ok(Restored { manifest: Manifest { summary, contents }, point_ms, part_bytes, pinned })
 }
 
 /// Returns the settings of a backup that could refuse its restore, or its other settings.

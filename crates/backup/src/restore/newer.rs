@@ -26,7 +26,7 @@ use crate::progress::Observer;
 use crate::schemas::is_registry;
 
 /// Each costs the download of a manifest.
-const EARLIER_BACKUPS_MAX: usize = 8;
+pub(super) const EARLIER_BACKUPS_MAX: usize = 8;
 const DIVERGED: &str =
     "have different records: the cluster has lost some, or a copy of its disk has written one of them";
 const OR_JOURNAL: &str = "(if the store has a journal, an --until before that change may have more)";
@@ -411,7 +411,7 @@ fn order(point: &Manifest, tail: &Tail, backup: &Manifest) -> Order {
 }
 
 /// Returns the topics of which the backup has records after the point, or under an ID that the point lacks.
-fn longer_topics<'a>(backup: &'a Manifest, point: &Manifest) -> Vec<&'a Topic> {
+pub(super) fn longer_topics<'a>(backup: &'a Manifest, point: &Manifest) -> Vec<&'a Topic> {
     let known: BTreeMap<&str, &Topic> = point.contents.topics.iter().map(|topic| (topic.id.as_str(), topic)).collect();
     let is_longer = |topic: &&Topic| {
         topic.partitions.iter().enumerate().any(|(index, partition)| {
@@ -439,7 +439,10 @@ fn changed_topics(backup: &Manifest, point: &Manifest) -> impl Iterator<Item = S
     let changed = backup.contents.topics.iter().filter(|topic| !is_registry(topic)).filter(move |topic| {
         places(std::slice::from_ref(topic)).any(|(place, later)| {
             let Some(saved) = known.get(&place) else { return true };
-            let has_expired = saved.chunks.first().is_some_and(|first| expires_soon(topic, first.max_timestamp_ms));
+            let has_expired = saved
+                .chunks
+                .first()
+                .is_some_and(|first| expires_soon(topic, first.max_timestamp_ms, backup.summary.point_ms));
             saved.start_offset < later.start_offset && !has_expired
         })
     });

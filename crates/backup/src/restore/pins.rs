@@ -52,8 +52,9 @@ impl OwnPins {
             }
             pins.0.push(pin);
         }
-        let has_backup = pins.0.iter().any(|pin| matches!(pin.source, Pinned::Backup(_)));
-        if has_backup && timeout(DELETION_PATIENCE, outlast_deletions(repository)).await.is_err() {
+        if let Some(pin) = pins.0.iter().find(|pin| matches!(pin.source, Pinned::Backup(_)))
+            && timeout(DELETION_PATIENCE, outlast_deletions(repository, pin)).await.is_err()
+        {
             observer.remark(
                 "warning: a `backup delete` that began before this restore has not ended, and may take its backup",
             );
@@ -112,11 +113,11 @@ pub(super) async fn is_given_up(number: u64, repository: &Repository) -> bool {
 }
 
 /// Waits for the deletions that may have chosen their backups before the pins. A later one sees the pins.
-async fn outlast_deletions(repository: &Repository) {
-    let mut running = Lease::of_deletions(&repository.store).await.unwrap_or_default();
+async fn outlast_deletions(repository: &Repository, own: &Pin) {
+    let mut running = Lease::of_deletions(&repository.store, &own.key).await.unwrap_or_default();
     while !running.is_empty() {
         sleep(LOOK_EVERY).await;
-        if let Ok(valid) = Lease::of_deletions(&repository.store).await {
+        if let Ok(valid) = Lease::of_deletions(&repository.store, &own.key).await {
             running.retain(|key| valid.contains(key));
         }
     }

@@ -22,8 +22,8 @@ use super::foreign_ids::ForeignIds;
 use super::maker::Maker;
 use super::tail::Tail;
 use super::{
-    expired_points, gaps, moved, newer, omitted, others, reach, retention, retired, schema_ids, skipped, state,
-    warnings,
+    expired_points, gaps, misdated, moved, newer, omitted, others, reach, retention, retired, schema_ids, skipped,
+    state, warnings,
 };
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
@@ -152,7 +152,8 @@ pub(super) async fn make(
         let in_tail = |topic: &Topic| tail.first_ms.contains_key(&topic.id).then_some(manifest.summary.point_ms);
         let newest_ms =
             |topic: &Topic| topic.chunks().map(|(_, chunk)| chunk.max_timestamp_ms).chain(in_tail(topic)).max();
-        let expired = retention::expired(manifest.contents.topics.iter(), options.until_ms, newest_ms);
+        let times_ms = (options.until_ms, options.cluster_now_ms());
+        let expired = retention::expired(manifest.contents.topics.iter(), times_ms, newest_ms);
         manifest.summary.lacks.extend(expired);
     }
     warnings::of_share_groups(&manifest.contents.groups, observer);
@@ -388,11 +389,13 @@ async fn choose(
             Err(chronik_tier::backup::BackupError::Missing(_)) if summary.journal_number.is_some() => continue,
             read => read?,
         };
-        if let Some(manifest) = select(wanted, manifest) {
+        if let Some(mut manifest) = select(wanted, manifest) {
             reach::check_backup(summary, options.until_ms.unwrap_or(summary.point_ms))?;
             if options.until_ms.is_none() {
                 let earlier = summaries.iter().filter(|other| other.point_ms < summary.point_ms);
-                Box::pin(newer::warn_of_earlier(wanted, &manifest, earlier, repository, observer)).await;
+                Box::pin(newer::warn_of_earlier(wanted, &manifest, earlier.clone(), repository, observer)).await;
+                let lacks = Box::pin(misdated::check(wanted, &manifest, earlier, repository, observer)).await?;
+                manifest.summary.lacks.extend(lacks);
             }
             return Ok(manifest);
         }
@@ -411,6 +414,11 @@ fn select(wanted: &[String], mut manifest: Manifest) -> Option<Manifest> {
 
 /// Renames topics and groups, and fits the offsets of the groups to the restored partitions.
 fn rename(options: &RestoreOptions, contents: &mut Contents) -> Result<(), Error> {
+    if let Some((old, _)) =
+        options.rename.iter().find(|(old, new)| options.rename.iter().any(|it| it.0 == *old && it.1 != *new))
+    {
+        return Err(Error::TwoNames(old.clone()));
+    }
     let (mut by_old_name, mut new_names) = (BTreeMap::new(), BTreeSet::new());
     for topic in &mut contents.topics {
         let name = options.new_name(&topic.name);

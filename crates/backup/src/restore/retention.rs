@@ -1,6 +1,6 @@
 //! Warns of restored records that retention deletes soon. They keep their timestamps.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use chronik_client::{Cluster, OffsetQuery};
 use chronik_log::batch::batches;
@@ -11,7 +11,6 @@ use chronik_state::backup::{LINEAGE_CONFIG, RESTORE_CONFIG};
 use chronik_state::link::{MIRROR_CONFIG, ORIGIN_CONFIG};
 use chronik_tier::backup::{Partition, Topic};
 use chronik_units::text::listed;
-use chronik_units::time::now_ms;
 
 use super::earlier::has_records;
 use crate::configs::RETENTION;
@@ -27,17 +26,17 @@ const DEFAULT_SEGMENT_BYTES: u64 = 1 << 30;
 /// The times and sizes that the copy has found, by the IDs of the topics.
 #[derive(Default)]
 pub(super) struct Ages {
-    /// They have batches that expire soon.
-    pub(super) expiring: BTreeSet<String>,
-    /// The newest timestamp of their restored batches.
+    /// The oldest timestamp of their restored batches.
+    pub(super) oldest_ms: BTreeMap<String, i64>,
+    /// The newest one.
     pub(super) newest_ms: BTreeMap<String, i64>,
     /// The size of their largest partition.
     pub(super) bytes_max: BTreeMap<String, u64>,
 }
 
 /// Returns whether retention deletes a record with this timestamp now or soon.
-pub(super) fn expires_soon(topic: &Topic, timestamp_ms: i64) -> bool {
-    expires_by(topic, timestamp_ms, now_ms() + SOON_MS)
+pub(super) fn expires_soon(topic: &Topic, timestamp_ms: i64, now_ms: i64) -> bool {
+    expires_by(topic, timestamp_ms, now_ms.saturating_add(SOON_MS))
 }
 
 fn expires_by(topic: &Topic, timestamp_ms: i64, time_ms: i64) -> bool {
@@ -54,13 +53,13 @@ pub(super) fn reports_expiry(options: &RestoreOptions, has_until: bool) -> bool 
 /// Returns a line for the topics that the next check of retention empties. No record of a topic is newer than its `newest_ms`.
 pub(super) fn expired<'a>(
     topics: impl Iterator<Item = &'a Topic>,
-    until_ms: Option<i64>,
+    (until_ms, now_ms): (Option<i64>, i64),
     newest_ms: impl Fn(&Topic) -> Option<i64>,
 ) -> Option<String> {
     let is_expired = |topic: &&Topic| {
         let newest_ms = newest_ms(topic);
         let newest_ms = newest_ms.map(|time_ms| time_ms.min(until_ms.unwrap_or(i64::MAX)));
-        has_records(topic) && newest_ms.is_some_and(|time_ms| expires_by(topic, time_ms, now_ms()))
+        has_records(topic) && newest_ms.is_some_and(|time_ms| expires_by(topic, time_ms, now_ms))
     };
     let expired = Vec::from_iter(topics.filter(is_expired));
     let names = Vec::from_iter(expired.iter().map(|topic| topic.name.as_str()));

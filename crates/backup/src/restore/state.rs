@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::links::{Action, LinkCommand, PartitionReport, SavedRecord, SavedState, TopicCommand};
-use chronik_client::{Cluster, ErrorCode, Topics};
+use chronik_client::{Cluster, ErrorCode, OffsetQuery, Topics};
 use chronik_operations::links;
 use chronik_state::backup::{LINEAGE_CONFIG, Lineage, RESTORE_CONFIG};
 use chronik_state::ids::TopicId;
@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
 use crate::point::parse_id;
 use crate::progress::Observer;
-use crate::requests::{check, patiently};
+use crate::requests::{briefly, check, patiently};
 use crate::{configs, server_state};
 
 const RECORDS_PER_REQUEST: usize = 1000;
@@ -172,12 +172,15 @@ async fn leave_out_running_mirrors(
         .zip(described)
         .filter(|(_, found)| found.link_configs.contains_key(MIRROR_CONFIG) && !found.own.contains_key(RESTORE_CONFIG));
     let running = BTreeMap::from_iter(running.map(|(name, found)| (name.to_owned(), found.lineage)));
-    // An interrupted run may have restored it.
-    let is_lacked = |topic: &&Topic| {
+    let mut lacked = Vec::new();
+    for topic in contents.topics.iter().filter(|topic| has_records(topic)) {
+        let Some(lineage) = running.get(&topic.name) else { continue };
+        // An interrupted run may have restored it, or the restore of an earlier backup.
         let is_restored = |lineage: &Lineage| lineage.topic_id == TopicId(parse_id(&topic.id).to_be_bytes());
-        has_records(topic) && running.get(&topic.name).is_some_and(|lineage| !lineage.as_ref().is_some_and(is_restored))
-    };
-    let lacked = Vec::from_iter(contents.topics.iter().filter(is_lacked).map(|topic| topic.name.as_str()));
+        if !(lineage.as_ref().is_some_and(is_restored) && has_saved_offsets(topic, cluster).await) {
+            lacked.push(topic.name.as_str());
+        }
+    }
     let line = (!lacked.is_empty()).then(|| {
         format!(
             "any records of {} that the link's source no longer has: restore them by name, with --prefix",
@@ -194,6 +197,22 @@ async fn leave_out_running_mirrors(
     contents.groups.iter_mut().for_each(|group| group.offsets.retain(|offset| !running.contains_key(&offset.topic)));
     contents.groups.retain(|group| !group.offsets.is_empty());
     Ok(line)
+}
+
+async fn has_saved_offsets(topic: &Topic, cluster: &Cluster) -> bool {
+    let places = || (0..topic.partitions.len() as i32).map(|index| (topic.name.clone(), index));
+    let list = async |query: OffsetQuery| {
+        let wanted = places().map(|place| (place, query)).collect();
+        let listed = briefly(cluster, async |cluster| cluster.offsets(wanted).await).await;
+        places().map(|place| listed.get(&place)?.as_ref().ok()?.offset).collect::<Option<Vec<i64>>>()
+    };
+    let Some((starts, ends)) = list(OffsetQuery::EARLIEST).await.zip(list(OffsetQuery::LATEST).await) else {
+        return false;
+    };
+    let mut bounds = topic.partitions.iter().zip(starts.into_iter().zip(ends));
+    bounds.all(|(saved, (start, end))| {
+        saved.start_offset >= saved.end_offset || (start <= saved.start_offset && saved.end_offset <= end)
+    })
 }
 
 /// The cluster keeps the tables that it has. With `--include tables`, they have to be the saved ones if these are within its reach.

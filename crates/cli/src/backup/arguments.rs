@@ -249,6 +249,7 @@ impl RestoreArguments {
             until_ms: self.until.as_ref().map(|(time_ms, _)| *time_ms),
             until_text: self.until.as_ref().map(|(_, text)| text.clone()),
             clock_offset_ms: 0,
+            cluster_clock_offset_ms: 0,
             newest: self.newest,
             automatic_number: None,
             replication_factor: self.replication_factor,
@@ -294,6 +295,7 @@ fn location(text: &str) -> Result<Location, String> {
     }
 }
 
+/// A node ignores the blanks around the value of a config, so the restore has to.
 fn pair(text: &str) -> Result<(String, String), &'static str> {
-    text.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned())).ok_or("`=` is missing")
+    text.split_once('=').map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).ok_or("`=` is missing")
 }

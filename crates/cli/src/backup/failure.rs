@@ -75,7 +75,7 @@ impl From<Error> for Failure {
                 failed(Exit::Failed, "look at the log of its leader, and repeat the command")
             }
             Error::Truncated { .. } | Error::Replaced { .. } => failed(Exit::Failed, "repeat the command"),
-            Error::SameName(_) => failed(Exit::Usage, "correct --rename"),
+            Error::SameName(_) | Error::TwoNames(_) => failed(Exit::Usage, "correct --rename"),
             Error::NotRestored(_) => failed(Exit::NotFound, "correct --rename"),
             Error::TopicExists(_) => failed(
                 Exit::Refused,

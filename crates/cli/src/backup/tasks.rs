@@ -59,7 +59,7 @@ pub(super) async fn restore(
     repository: &Repository,
 ) -> Result<Exit, Failure> {
     let options = arguments.options();
-    let Restored { manifest: Manifest { summary, contents }, part_bytes, pinned } =
+    let Restored { manifest: Manifest { summary, contents }, point_ms, part_bytes, pinned } =
         restore::run(&options, cluster, repository, &Terminal).await?;
     let report = if arguments.transfer.dry_run {
         let chunks = contents.topics.iter().flat_map(|topic| topic.chunks());
@@ -80,10 +80,9 @@ pub(super) async fn restore(
     } else {
         Report::new("restored")
     };
-    let point = rfc3339(summary.point_ms.min(options.until_ms.unwrap_or(i64::MAX)));
     let report = report
         .with("backup", &*summary.id)
-        .with("point", point)
+        .with("point", rfc3339(point_ms))
         .with_exactness(summary.inexact.clone())
         .with_scope(&summary);
     Ok(report.with_contents(&contents).conclude(arguments.transfer.common.output.output))

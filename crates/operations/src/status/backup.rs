@@ -8,7 +8,7 @@ use chronik_units::time::rfc3339;
 use serde_json::{Value as Json, json};
 
 use super::speaker::Speaker;
-use crate::backup_query::{request, status_query};
+use crate::backup_query::{MOUNT, has_disappeared, request, status_query};
 
 /// A failover or a retry at the store may cost so much beyond two intervals.
 const TOLERATED_LAG_MS: i64 = 10_000;
@@ -107,7 +107,10 @@ pub fn summary(status: &JournalStatus) -> String {
         _ if is_stopped(status) => "stopped".to_owned(),
         _ if status.damage.is_some() => "damaged".to_owned(),
         Some(lag_ms) => format!("{:.1} s behind{reach}, {check}", lag_ms as f64 / 1e3),
-        None => "no exact point is known yet".to_owned(),
+        None => match status.uncovered_ms {
+            Some(age_ms) => format!("no exact point of the last {} s is known", age_ms / 1000),
+            None => "no exact point is known yet".to_owned(),
+        },
     }
 }
 
@@ -189,6 +192,7 @@ fn lag_trouble(status: &JournalStatus) -> Option<Trouble> {
         let fix = "if the cluster is empty, run `chronik-server backup restore`. If it still lacks some records, restore their \
                    topics beside the present ones with `chronik-server backup restore TOPIC --prefix saved. --until TIME`, and a time before the loss. Then continue the backup with \
                    `chronik-server backup take-over`, or set another `backup.url`";
+        let fix = if has_disappeared(status) { MOUNT } else { fix };
         return Some((Severity::Degraded, "BACKUP_STOPPED", format!("this cluster is not backed up{why}"), fix));
     }
     let tolerated_ms = status.interval_ms.saturating_mul(2).saturating_add(TOLERATED_LAG_MS);

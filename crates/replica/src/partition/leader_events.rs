@@ -80,6 +80,16 @@ impl Partition {
         });
     }
 
+    /// Notes a DeleteRecords, before the log start moves.
+    pub fn on_delete_records(&self, end_offset: i64) {
+        self.used.get_or_init(Box::default).deleted_end_offset.fetch_max(end_offset, Ordering::AcqRel);
+    }
+
+    /// Returns the highest offset of a DeleteRecords that this replica has served since it was opened, or 0.
+    pub fn deleted_end_offset(&self) -> i64 {
+        self.used.get().map_or(0, |used| used.deleted_end_offset.load(Ordering::Acquire))
+    }
+
     /// Sends the followers the log start offset at once, after it has moved.
     pub fn on_log_start(self: &Arc<Self>) {
         self.wake_readers();

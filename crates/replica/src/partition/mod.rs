@@ -97,6 +97,8 @@ struct Used {
     cold: cold::ColdReaders,
     searches: lag::Searches,
     table_hold: Mutex<chronik_state::table::Hold>,
+    /// See [`Partition::deleted_end_offset`].
+    deleted_end_offset: AtomicI64,
     /// Belongs to the lock of the role. A change of the role waits here for [`Partition::without_role`].
     role_freed: Condvar,
 }

@@ -398,7 +398,7 @@ impl Config {
 
     /// Returns the configured `min.insync.replicas`, or 0 if it is unset.
     pub fn min_in_sync_replicas(&self) -> i32 {
-        self.kafka.get("min.insync.replicas").and_then(|said| said.parse().ok()).unwrap_or(0)
+        self.kafka.get("min.insync.replicas").and_then(|said| said.trim().parse().ok()).unwrap_or(0)
     }
 
     /// Returns the addresses of this node's followers, if it leads without elections.

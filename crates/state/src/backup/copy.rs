@@ -62,6 +62,30 @@ impl Retention {
     }
 }
 
+/// A partition whose log start may have moved between the point of a backup and its copy.
+#[derive(Clone, Debug)]
+pub struct Shortening {
+    pub at_point: Range<Offset>,
+    pub start_offset: Offset,
+    /// The highest offset of a DeleteRecords that its leader remembers.
+    pub deleted_end_offset: Option<Offset>,
+    /// The offset and the present age of a record of the point.
+    pub witness: Option<(Offset, i64)>,
+}
+
+impl Shortening {
+    pub fn has_lost_records(&self) -> bool {
+        self.at_point.start < self.start_offset.min(self.at_point.end)
+    }
+
+    /// Returns whether a client has deleted records of the point. `retention` is none if it is unknown, or compaction deletes too.
+    pub fn is_purge(&self, retention: Option<Retention>) -> bool {
+        let is_remembered = self.deleted_end_offset.is_some_and(|offset| offset > self.at_point.start);
+        let age_ms = self.witness.filter(|(offset, _)| *offset < self.start_offset).map(|(_, age_ms)| age_ms);
+        self.has_lost_records() && (is_remembered || retention.is_some_and(|retention| retention.keeps(age_ms)))
+    }
+}
+
 /// Returns whether Kafka Streams has named a topic as one that it purges after processing: for a new key, or for a foreign-key join.
 pub fn is_repartition_topic(name: &str) -> bool {
     let is_subscription = name.contains("-subscription-") || name.contains("-SUBSCRIPTION-");

@@ -154,3 +154,21 @@ fn retention_explains_a_deletion_unless_it_surely_keeps_the_records() {
         [[true; 3], [true, false, false], [false; 3]]
     );
 }
+
+#[test]
+fn a_purge_is_known_by_the_leader_or_by_a_record_that_retention_keeps() {
+    use super::copy::{Retention, Shortening};
+    let hour = Some(Retention { time_ms: Some(3_600_000), size_bytes: None });
+    for (at_point, start_offset, deleted_end_offset, witness, retention, is_purge) in [
+        (5..9, 7, Some(6), None, None, true),
+        (5..9, 7, Some(5), None, None, false),
+        (5..9, 5, Some(6), None, None, false),
+        (5..5, 7, Some(7), None, None, false),
+        (5..9, 7, None, Some((6, 0)), hour, true),
+        (5..9, 7, None, Some((7, 0)), hour, false),
+        (5..9, 7, None, Some((6, 0)), None, false),
+    ] {
+        let shortening = Shortening { at_point, start_offset, deleted_end_offset, witness };
+        assert_eq!(shortening.is_purge(retention), is_purge, "{shortening:?}");
+    }
+}

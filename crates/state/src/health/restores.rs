@@ -19,7 +19,7 @@ impl Health {
             severity: Severity::Degraded,
             code: "UNFINISHED_RESTORE",
             title,
-            fix: "unless `chronik-server backup restore` still runs, repeat that command, or delete the topics"
+            fix: "unless their `backup restore` still runs, repeat it with the same topics and options, or delete the topics"
                 .to_string(),
             count: topics.len(),
             examples: topics.into_iter().take(EXAMPLES_MAX).collect(),

@@ -50,11 +50,11 @@ impl<'a> Lease<'a> {
         Ok(lease)
     }
 
-    /// Returns the keys of the deletions that may be running. The caller has just written an object among the leases, which tells
-    /// the time of the store.
-    pub async fn of_deletions(store: &Store) -> Result<BTreeSet<String>, StoreError> {
+    /// Returns the keys of the deletions that may be running. The caller has just written `own_key`, which tells the time of the store.
+    pub async fn of_deletions(store: &Store, own_key: &str) -> Result<BTreeSet<String>, StoreError> {
+        let now_ms = store.head(own_key).await?.modified_ms;
         let (objects, prefix) = (store.list(LEASES).await?, prefix_of(Purpose::Delete));
-        let valid = valid_keys(&objects, store_time_ms(&objects));
+        let valid = valid_keys(&objects, now_ms);
         Ok(valid.filter(|key| key.starts_with(&prefix)).cloned().collect())
     }
 

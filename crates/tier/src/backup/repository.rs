@@ -34,6 +34,7 @@ impl Repository {
     /// Returns the IDs of all backups, oldest first.
     pub async fn ids(&self) -> Result<Vec<String>, StoreError> {
         let objects = self.store.list(MANIFESTS).await?;
+        self.store.check_links(MANIFESTS, |key| manifest_name(key).is_some_and(is_id)).await?;
         let names = objects.iter().filter_map(|object| manifest_name(&object.key));
         let mut ids = Vec::new();
         for name in names {
@@ -47,6 +48,12 @@ impl Repository {
             ids.extend(is_own.then(|| name.to_owned()));
         }
         Ok(ids)
+    }
+
+    /// Returns the times at which the store has written the manifests, by their IDs.
+    pub async fn stored_ms(&self) -> Result<BTreeMap<String, i64>, StoreError> {
+        let objects = self.store.list(MANIFESTS).await?;
+        Ok(objects.iter().filter_map(|it| Some((manifest_name(&it.key)?.to_owned(), it.modified_ms))).collect())
     }
 
     pub async fn summary(&self, id: &str) -> Result<Summary, BackupError> {

@@ -132,6 +132,36 @@ async fn creation_and_deletion_exclude_each_other_until_a_lease_expires() {
 }
 
 #[tokio::test]
+async fn a_link_without_its_target_is_no_deleted_backup() {
+    let root = tempfile::tempdir().unwrap();
+    let store = Store::open(&StoreConfig::new(Location::Directory(root.path().to_owned()))).unwrap();
+    let (repository, manifests) = (Repository { store }, root.path().join("backups/manifests"));
+    let link = |path: &std::path::Path| std::os::unix::fs::symlink(root.path().join("away"), path).unwrap();
+    std::fs::create_dir(root.path().join("backups")).unwrap();
+    link(&manifests);
+    assert!(repository.ids().await.is_err());
+    std::fs::remove_file(&manifests).unwrap();
+    std::fs::create_dir(&manifests).unwrap();
+    link(&manifests.join(".#lock"));
+    assert!(repository.ids().await.unwrap().is_empty());
+    link(&manifests.join("20261220T100000.000Z.manifest"));
+    assert!(repository.ids().await.unwrap_err().to_string().contains("has no target"));
+}
+
+#[tokio::test]
+async fn a_pin_from_the_future_hides_no_deletion() {
+    let root = tempfile::tempdir().unwrap();
+    let store = Store::open(&StoreConfig::new(Location::Directory(root.path().to_owned()))).unwrap();
+    let [ahead, own] = ["ahead", "own"].map(|target| Pin::new(Pinned::Point(1), target));
+    ahead.write(&store).await.unwrap();
+    let later = std::time::SystemTime::now() + 2 * LEASE_DURATION;
+    std::fs::File::open(root.path().join(ahead.key)).unwrap().set_modified(later).unwrap();
+    let _running = Lease::acquire(&store, Purpose::Delete).await.unwrap();
+    own.write(&store).await.unwrap();
+    assert_eq!(Lease::of_deletions(&store, &own.key).await.unwrap().len(), 1);
+}
+
+#[tokio::test]
 async fn objects_of_other_programs_are_neither_backups_nor_leases_nor_garbage() {
     let root = tempfile::tempdir().unwrap();
     let store = Store::open(&StoreConfig::new(Location::Directory(root.path().to_owned()))).unwrap();

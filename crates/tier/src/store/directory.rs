@@ -97,6 +97,19 @@ pub(super) async fn is_own(root: PathBuf) -> bool {
     spawn_blocking(is_own).await.unwrap_or(false)
 }
 
+/// Returns a symbolic link without a target: `directory`, or one of the caller's keys in it.
+pub(super) async fn find_dangling_link(root: PathBuf, directory: String, is_own: IsOwn) -> Option<PathBuf> {
+    let find = move || {
+        let path = root.join(&directory);
+        let entries = std::fs::read_dir(&path).into_iter().flatten().flatten();
+        let links = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_symlink()));
+        let own = links.filter(|link| is_own(&format!("{directory}/{}", link.file_name().to_string_lossy())));
+        let parents = path.ancestors().take_while(|parent| *parent != root).map(Path::to_owned);
+        own.map(|link| link.path()).chain(parents).find(|path| path.is_symlink() && !path.exists())
+    };
+    spawn_blocking(find).await.ok()?
+}
+
 pub(super) async fn within<T>(timeout: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {
     let timed_out = |_| own(ErrorKind::Unavailable, format!("the file system did not respond in {timeout:?}"));
     tokio::time::timeout(timeout, request).await.map_err(timed_out)?

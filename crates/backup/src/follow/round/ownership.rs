@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use chronik_client::Topics;
 use chronik_operations::backup_query::journal_status_of;
+use chronik_operations::backup_query::{DISAPPEARED, MOUNT};
 use chronik_state::backup::descent::{Disk, Note};
 use chronik_state::backup::journal::Head;
 use chronik_state::backup::writer::{Comparison, Refusal};
@@ -15,7 +16,6 @@ use crate::dispute;
 use crate::error::Error;
 use crate::follow::context::Context;
 use crate::follow::log_copy::LogCopy;
-use crate::mount::{DISAPPEARED, MOUNT};
 
 const WATCH_PAUSE: Duration = Duration::from_millis(500);
 /// The nodes of a cluster start at different times. After this time, a writer goes on without the note of its predecessor.

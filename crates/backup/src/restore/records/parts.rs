@@ -18,7 +18,7 @@ use crate::chain::Chain;
 use crate::error::Error;
 use crate::point::LogKey;
 use crate::progress::Progress;
-use crate::restore::retention::{Ages, chunk_bytes, expires_soon};
+use crate::restore::retention::{Ages, chunk_bytes};
 use crate::restore::tail::Tail;
 
 /// The records of all partitions are collected up to this size, and then written.
@@ -101,7 +101,9 @@ pub(super) async fn write<'a>(
     let mut ages = Ages::default();
     for log in logs.values() {
         let topic = log.target.topic;
-        ages.expiring.extend(expires_soon(topic, log.oldest_ms).then(|| topic.id.clone()));
+        let oldest_ms = ages.oldest_ms.entry(topic.id.clone()).or_insert(i64::MAX);
+        // A batch without a timestamp does not expire by it.
+        *oldest_ms = if log.oldest_ms > 0 { log.oldest_ms.min(*oldest_ms) } else { *oldest_ms };
         let bytes_max = ages.bytes_max.entry(topic.id.clone()).or_default();
         *bytes_max = log.bytes.max(*bytes_max);
         let newest_ms = log.newest_ms.max(ages.newest_ms.get(&topic.id).copied());

@@ -166,6 +166,7 @@ async fn delete(request: &Request<'_, PartitionApis>, image: &Image, plan: Plan)
             Outcome::NotSent | Outcome::Unanswered => return Err(ErrorCode::RequestTimedOut),
         }
     }
+    partition.on_delete_records(offset);
     let lsn = partition.log.advance_log_start(offset).map_err(|error| errors::append(&error))?;
     partition.on_log_start();
     let low_watermark = partition.start_offset();

@@ -59,6 +59,7 @@ pub(super) async fn serve(request: &Request<'_, TransactionApis>, query: BackupQ
             confirmed(apis).await
         }
         Action::Compaction => compacted(apis).await,
+        Action::Deletions => deleted(apis).await,
         Action::FinalEnds => final_ends(apis).await,
         Action::Expiries => {
             reply.expiries = expiries(request, query.logs).await;
@@ -206,6 +207,15 @@ async fn compacted(apis: &TransactionApis) -> Led {
         led
     })
     .await
+}
+
+async fn deleted(apis: &TransactionApis) -> Led {
+    let mut led = led(apis, None).await;
+    led.retain_mut(|(partition, found)| {
+        found.end_offset = partition.deleted_end_offset();
+        found.end_offset > 0
+    });
+    led
 }
 
 /// Leaves out the partitions of which this node has no replica, or whose topic the caller may not describe.
