@@ -182,3 +182,13 @@ def the_time_of_a_base_restores_without_the_earlier_bases(cx):
         journal.store.delete(f"backups/manifests/{gone['id']}.manifest")
     journal.backups.run("restore", topic, "--prefix", "old.", "--until", base["point_ms"])
     equal(topic_values(cx, "old.orders")[0], "saved")
+
+
+@case(fresh=True, only_chronik=True)
+def a_prefix_that_makes_a_group_too_long_is_refused_first(cx):
+    backups, topic = Backups(cx, Directory(cx)), cx.topic()
+    produce_lines(cx, topic, "a")
+    commit(cx, "readers", topic, 1)
+    backups("create")
+    restore = ("restore", topic, "--prefix", "new.", "--group-prefix", "g" * 32761, "--dry-run")
+    assert "shorter --group-prefix" in backups.run(*restore, code=REFUSED).error

@@ -5,6 +5,7 @@ use chronik_operations::groups::catalogue::Catalogue;
 use chronik_operations::settings::{self, Resource};
 use chronik_operations::{OperationError, groups};
 use chronik_tier::backup::Group;
+use chronik_units::text::harmless;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::error::Error;
@@ -13,6 +14,7 @@ use crate::progress::Observer;
 use crate::requests::patiently;
 
 const PARALLEL_GROUPS: usize = 8;
+const NAME_BYTES_MAX: usize = i16::MAX as usize;
 const METADATA_MAX: &str = "offset.metadata.max.bytes";
 
 /// Returns what [`restore`] would return now, and changes nothing.
@@ -22,6 +24,7 @@ pub(super) async fn check(
     options: &RestoreOptions,
     observer: &dyn Observer,
 ) -> Result<Vec<String>, Error> {
+    check_names(saved).map_err(|error| Error::InPart(Part::Groups, Box::new(error)))?;
     check_metadata(cluster, saved).await.map_err(|error| Error::InPart(Part::Groups, Box::new(error)))?;
     // No client joins a group before an automatic restore has ended.
     if saved.is_empty() || options.automatic_number.is_some() {
@@ -50,6 +53,15 @@ pub(super) async fn check(
         }
     }
     Ok(lines)
+}
+
+/// Fails if the prefix has made a name longer than Kafka's protocol allows.
+fn check_names(saved: &[Group]) -> Result<(), Error> {
+    let Some(Group { name, .. }) = saved.iter().find(|group| group.name.len() > NAME_BYTES_MAX) else { return Ok(()) };
+    Err(Error::NeedsChoice {
+        what: harmless(&format!("the name of group `{name:.60}…` would have more than {NAME_BYTES_MAX} bytes")),
+        fix: "choose a shorter --group-prefix".to_owned(),
+    })
 }
 
 /// Fails if a node would refuse the metadata of an offset. One that does not tell its limit refuses it later.
