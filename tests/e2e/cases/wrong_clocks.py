@@ -115,6 +115,8 @@ def a_restore_names_the_later_backup_of_a_slow_clock(cx):
     unnoticed = json.loads(backups.run("create", "-o", "json", variables=clocks.shifted("-55")).out)["backup"]
     [lacks] = backups("restore", topic, "--prefix", "old.", code=INCOMPLETE)["lacks"]
     assert lacks.endswith(f"--backup {unnoticed}"), lacks
+    backups.run("create", topic, variables=clocks.shifted("-5m"), code=INCOMPLETE)
+    backups.run("restore", "--prefix", "all.", "--dry-run", code=INCOMPLETE)
     slow = json.loads(backups.run("create", "-o", "json", variables=clocks.shifted("-5m"), code=INCOMPLETE).out)["backup"]
     assert f"--backup {slow}" in backups.run("restore", topic, "--prefix", "new.", code=REFUSED).error
     backups.run("restore", topic, "--prefix", "new.", "--backup", slow, code=INCOMPLETE)

@@ -46,16 +46,22 @@ impl YoungRecords {
     ) -> Vec<&'a Topic> {
         let (mut purged, mut deleted) = (Vec::new(), None);
         for topic in topics {
-            for (index, saved) in (0..).zip(&topic.partitions) {
-                let start_offset = starts.get(&(topic.id.clone(), index));
+            let had_records = topic.partitions.iter().any(|saved| saved.start_offset < saved.end_offset);
+            let start_of = |index| starts.get(&(topic.id.clone(), index)).copied();
+            let Some(start_offsets) = (0..topic.partitions.len() as i32).map(start_of).collect::<Option<Vec<_>>>()
+            else {
+                purged.extend(had_records.then_some(topic));
+                continue;
+            };
+            for ((index, saved), start_offset) in (0..).zip(&topic.partitions).zip(start_offsets) {
                 let young = self.0.get(&(topic.name.clone(), index));
                 let mut shortening = Shortening {
                     at_point: saved.start_offset..saved.end_offset,
-                    start_offset: start_offset.copied().unwrap_or(i64::MAX),
+                    start_offset,
                     deleted_end_offset: None,
                     witness: young.map(|(offset, timestamp_ms)| (*offset, now_ms().saturating_sub(*timestamp_ms))),
                 };
-                if !shortening.has_lost_records() || (start_offset.is_some() && is_purged_by_design(topic)) {
+                if !shortening.has_lost_records() || is_purged_by_design(topic) {
                     continue;
                 }
                 if deleted.is_none() {
@@ -63,7 +69,7 @@ impl YoungRecords {
                 }
                 let end = deleted.as_ref().and_then(|ends| ends.get(&(parse_id(&topic.id), index)));
                 shortening.deleted_end_offset = end.map(|end| end.end_offset);
-                if start_offset.is_none() || shortening.is_purge(retention(topic)) {
+                if shortening.is_purge(retention(topic)) {
                     purged.push(topic);
                     break;
                 }

@@ -8,12 +8,14 @@ use chronik_tier::backup::{Manifest, Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
 
 use super::newer::{EARLIER_BACKUPS_MAX, longer_topics};
+use crate::chain::is_damage;
 use crate::clocks::is_misdated;
 use crate::error::Error;
 use crate::progress::Observer;
 use crate::schemas::is_registry;
 
-/// Examines those of the `earlier` backups that the store has got after the chosen one. Fails if one has noted its wrong clock.
+/// Examines those of the `earlier` backups that the store has got after the chosen one. Fails if one with all wanted topics
+/// has noted its wrong clock.
 /// Returns a line for [`Summary::lacks`] if one has further records of the chosen topics.
 pub(super) async fn check(
     wanted: &[String],
@@ -32,33 +34,38 @@ pub(super) async fn check(
     let (stored_ms, own) = (repository.stored_ms().await?, &chosen.summary.id);
     rivals.retain(|summary| stored_ms.get(&summary.id) > stored_ms.get(own));
     rivals.sort_by_key(|summary| Reverse(stored_ms.get(&summary.id)));
-    if let Some(Summary { id, .. }) = rivals.iter().find(|summary| is_misdated(summary)) {
-        return Err(Error::NeedsChoice {
-            what: harmless(&format!(
-                "the store has got backup {id} after {own}, and a wrong clock has given it an earlier time"
-            )),
-            fix: harmless(&format!("choose one with --backup; the later one is --backup {id}")),
-        });
-    }
     let ids = BTreeSet::from_iter(chosen.contents.topics.iter().map(|topic| &topic.id));
     let list = |topics: Vec<&Topic>| {
         let names = Patterns::new(wanted).choose(topics.iter().map(|topic| topic.name.clone()), |_| false).names;
         (!names.is_empty()).then(|| listed("topic", &Vec::from_iter(names.iter().map(String::as_str))))
     };
-    for Summary { id, .. } in rivals.into_iter().take(EARLIER_BACKUPS_MAX) {
-        let Ok(backup) = repository.manifest(id).await else { continue };
+    let mut lacks = None;
+    for summary @ Summary { id, .. } in rivals.into_iter().take(EARLIER_BACKUPS_MAX) {
+        let backup = match repository.manifest(id).await {
+            Err(error) if is_damage(&error) => continue,
+            read => read?,
+        };
+        let names = backup.contents.topics.iter().map(|topic| topic.name.clone());
+        let has_all = Patterns::new(&summary.selection).covers_all(wanted)
+            && Patterns::new(wanted).choose(names, |_| false).without_match.is_empty();
+        if has_all && is_misdated(summary) {
+            return Err(Error::NeedsChoice {
+                what: harmless(&format!(
+                    "the store has got backup {id} after {own}, and a wrong clock has given it an earlier time"
+                )),
+                fix: harmless(&format!("choose one with --backup; the later one is --backup {id}")),
+            });
+        }
         let longer = longer_topics(&backup, chosen).into_iter().filter(|topic| !is_registry(topic));
-        let (known, further) = longer.partition(|topic| ids.contains(&topic.id));
+        let (known, further) = longer.partition(|topic| ids.contains(&topic.id) || is_misdated(summary));
         let why = format!(
             "which backup {id} has. The store has got it later, so a clock may have been wrong: restore it with --backup {id}"
         );
-        if let Some(topics) = list(known) {
-            return Ok(Some(format!("further records of {topics}, {why}")));
-        }
+        lacks = lacks.or(list(known).map(|topics| format!("further records of {topics}, {why}")));
         // A copy of the store has other times, so these may also have been deleted before the chosen backup.
         if let Some(topics) = list(further) {
             observer.remark(&harmless(&format!("warning: the restore leaves out {topics}, {why}")));
         }
     }
-    Ok(None)
+    Ok(lacks)
 }

@@ -33,9 +33,11 @@ pub struct Repository {
 impl Repository {
     /// Returns the IDs of all backups, oldest first.
     pub async fn ids(&self) -> Result<Vec<String>, StoreError> {
-        let objects = self.store.list(MANIFESTS).await?;
-        self.store.check_links(MANIFESTS, |key| manifest_name(key).is_some_and(is_id)).await?;
-        let names = objects.iter().filter_map(|object| manifest_name(&object.key));
+        let mut keys = Vec::from_iter(self.store.list(MANIFESTS).await?.into_iter().map(|object| object.key));
+        keys.extend(self.store.dangling_links(MANIFESTS).await?);
+        keys.sort_unstable();
+        keys.dedup();
+        let names = keys.iter().filter_map(|key| manifest_name(key));
         let mut ids = Vec::new();
         for name in names {
             // A manifest that an operator has renamed must still keep its chunks.
@@ -60,14 +62,24 @@ impl Repository {
         let key = manifest_key(id);
         let bytes = match self.store.read_range(&key, 0..SUMMARY_BYTES).await {
             Ok(head) if head.contains(&b'\n') => head,
-            _ => self.read(&key).await?,
+            _ => self.read_manifest(&key).await?,
         };
         Ok(Summary { id: id.to_owned(), ..Summary::decode(&key, &bytes)? })
     }
 
     pub async fn manifest(&self, id: &str) -> Result<Manifest, BackupError> {
         let key = manifest_key(id);
-        Manifest::decode(&key, &self.read(&key).await?)
+        Manifest::decode(&key, &self.read_manifest(&key).await?)
+    }
+
+    /// A missing manifest passes for a deleted backup, whose chunks are unused. One behind a link may return.
+    async fn read_manifest(&self, key: &String) -> Result<Bytes, BackupError> {
+        match self.read(key).await {
+            Err(BackupError::Missing(_)) if self.store.dangling_links(MANIFESTS).await?.contains(key) => {
+                Err(BackupError::damaged(key, "it is a link without a target, whose file system may be unmounted"))
+            }
+            read => read,
+        }
     }
 
     /// Fails with [`BackupError::Missing`] if the backup was deleted.

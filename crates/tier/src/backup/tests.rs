@@ -145,7 +145,8 @@ async fn a_link_without_its_target_is_no_deleted_backup() {
     link(&manifests.join(".#lock"));
     assert!(repository.ids().await.unwrap().is_empty());
     link(&manifests.join("20261220T100000.000Z.manifest"));
-    assert!(repository.ids().await.unwrap_err().to_string().contains("has no target"));
+    assert_eq!(repository.ids().await.unwrap(), ["20261220T100000.000Z"]);
+    assert!(matches!(repository.unused_without(&[]).await, Err(BackupError::Damaged { .. })));
 }
 
 #[tokio::test]

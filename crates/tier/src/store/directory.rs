@@ -97,17 +97,20 @@ pub(super) async fn is_own(root: PathBuf) -> bool {
     spawn_blocking(is_own).await.unwrap_or(false)
 }
 
-/// Returns a symbolic link without a target: `directory`, or one of the caller's keys in it.
-pub(super) async fn find_dangling_link(root: PathBuf, directory: String, is_own: IsOwn) -> Option<PathBuf> {
+/// Returns the keys of the symbolic links in `directory` that have no target. Fails if the directory lies behind such a link.
+pub(super) async fn dangling_links(root: PathBuf, directory: String) -> Result<Vec<String>> {
     let find = move || {
-        let path = root.join(&directory);
+        let (path, is_dangling) = (root.join(&directory), |path: &Path| path.is_symlink() && !path.exists());
+        if let Some(link) = path.ancestors().take_while(|parent| *parent != root).find(|parent| is_dangling(parent)) {
+            let what = format!("the link {} has no target, so its file system may be unmounted", link.display());
+            return Err(own(ErrorKind::Unavailable, what));
+        }
         let entries = std::fs::read_dir(&path).into_iter().flatten().flatten();
         let links = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_symlink()));
-        let own = links.filter(|link| is_own(&format!("{directory}/{}", link.file_name().to_string_lossy())));
-        let parents = path.ancestors().take_while(|parent| *parent != root).map(Path::to_owned);
-        own.map(|link| link.path()).chain(parents).find(|path| path.is_symlink() && !path.exists())
+        let dangling = links.filter(|link| is_dangling(&link.path()));
+        Ok(dangling.map(|link| format!("{directory}/{}", link.file_name().to_string_lossy())).collect())
     };
-    spawn_blocking(find).await.ok()?
+    spawn_blocking(find).await?
 }
 
 pub(super) async fn within<T>(timeout: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {

@@ -180,16 +180,11 @@ impl Store {
         tokio::time::timeout(self.timeout(), directory::is_own(root.join(key))).await == Ok(false)
     }
 
-    /// Fails if the listing of `directory` omits an own key, because a symbolic link leads nowhere. Such an object is not deleted.
-    pub async fn check_links(&self, directory: &str, is_own: fn(&str) -> bool) -> Result<(), StoreError> {
-        let Backend::Directory(root) = &self.shared.backend else { return Ok(()) };
-        let found = directory::find_dangling_link(root.clone(), directory.to_owned(), is_own);
-        let what = match tokio::time::timeout(self.timeout(), found).await {
-            Ok(None) => return Ok(()),
-            Ok(Some(link)) => format!("the link {} has no target: mount that, or delete the link", link.display()),
-            Err(_) => format!("the file system did not respond in {:?}", self.timeout()),
-        };
-        Err(StoreError::new(ErrorKind::Unavailable, what))
+    /// Returns the keys that a listing of `directory` omits, because they are symbolic links without a target.
+    pub async fn dangling_links(&self, directory: &str) -> Result<Vec<String>, StoreError> {
+        let Backend::Directory(root) = &self.shared.backend else { return Ok(Vec::new()) };
+        let found = directory::within(self.timeout(), directory::dangling_links(root.clone(), directory.to_owned()));
+        found.await.map_err(|error| StoreError::new(ErrorKind::Unavailable, error.to_string()))
     }
 
     /// Returns the free bytes of a directory that shares its disk with the node; `None` for any other store.
