@@ -153,11 +153,11 @@ async fn a_link_without_its_target_is_no_deleted_backup() {
 async fn a_pin_from_the_future_hides_no_deletion() {
     let root = tempfile::tempdir().unwrap();
     let store = Store::open(&StoreConfig::new(Location::Directory(root.path().to_owned()))).unwrap();
+    let _running = Lease::acquire(&store, Purpose::Delete).await.unwrap();
     let [ahead, own] = ["ahead", "own"].map(|target| Pin::new(Pinned::Point(1), target));
     ahead.write(&store).await.unwrap();
     let later = std::time::SystemTime::now() + 2 * LEASE_DURATION;
     std::fs::File::open(root.path().join(ahead.key)).unwrap().set_modified(later).unwrap();
-    let _running = Lease::acquire(&store, Purpose::Delete).await.unwrap();
     own.write(&store).await.unwrap();
     assert_eq!(Lease::of_deletions(&store, &own.key).await.unwrap().len(), 1);
 }
