@@ -120,8 +120,11 @@ def a_replacement_of_the_configs_keeps_the_key_scope_of_a_grown_topic(cx):
     commands.run(cx, "topic", "set", topic, "--partitions", "2")
     for altered in cx.admin().alter_configs([ConfigResource("topic", topic, set_config=configs)]).values():
         altered.result(WAIT_S)
+    assert "key.scope" in commands.run(cx, "topic", "describe", topic).out
     send(cx, topic, [("key", "new"), ("other", "new")], partition=1)
     equal(until(node, topic, state="running", behind_offsets=0)["rows"], 2)
+    commands.run(cx, "topic", "set", topic, "--unset", "chronik.table.key.scope")
+    assert "key.scope" not in commands.run(cx, "topic", "describe", topic).out
 
 
 @case(**OWN)

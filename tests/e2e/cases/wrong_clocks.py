@@ -137,9 +137,9 @@ def a_restore_of_the_own_journal_goes_by_the_clock_of_the_cluster(cx):
     ahead = clocks.shifted("+5m")
     until_ms = int(time.time() * 1000) + 120_000
     assert "lies in the future" in journal.backups.run("restore", "--until", until_ms, "--prefix", "no.", variables=ahead, code=REFUSED).error
-    for prefix, variables in ("old.", ahead), ("slow.", clocks.shifted("-2h")):
+    for prefix, names, variables in ("old.", [], ahead), ("slow.", ["orders"], clocks.shifted("-2h")):
         until = f"-{int((time.time() - before_s) * 1000)}ms"
-        restored = journal.backups.run("restore", "orders", "--until", until, "--prefix", prefix, "-o", "json", variables=variables)
+        restored = journal.backups.run("restore", *names, "--until", until, "--prefix", prefix, "-o", "json", variables=variables)
         equal(topic_values(cx, f"{prefix}orders"), ["right"])
     journal.backups.run("restore", "orders", "--until", json.loads(restored.out)["point"], "--prefix", "again.")
     equal(topic_values(cx, "again.orders"), ["right"])
