@@ -28,6 +28,8 @@ pub(crate) struct Draft {
     pub(crate) removed: Vec<DataFile>,
     pub(crate) expired_snapshots: Vec<i64>,
     pub(crate) keys: Option<Keys>,
+    /// A row of an earlier snapshot may have got a flaw.
+    pub(crate) has_changed_rows: bool,
 }
 
 impl OpenTable<'_> {
@@ -43,6 +45,7 @@ impl OpenTable<'_> {
             removed: Vec::new(),
             expired_snapshots: Vec::new(),
             keys: None,
+            has_changed_rows: self.loaded.metadata.last_sequence_number != self.progress.sequence,
         }
     }
 
@@ -84,6 +87,7 @@ impl OpenTable<'_> {
         // Readers refuse a table whose times go back, as they would with the clock of another node.
         let timestamp_ms = now_ms().max(metadata.last_updated_ms);
         draft.count_rows();
+        draft.progress.keep_baseline(&self.progress, &self.record, draft.has_changed_rows);
         draft.progress.sequence = sequence_number;
         if draft.progress.term == self.progress.term {
             draft.progress.changed_ms = timestamp_ms;
@@ -166,6 +170,8 @@ impl Draft {
             progress.rows = keys.files().map(|file| file.live_rows).sum();
             progress.bad_rows = keys.files().map(|file| file.bad_rows).sum();
             if keys.doubled_rows() > progress.doubled_rows {
+                // The writer has noted those that its own records have doubled.
+                self.has_changed_rows |= progress.stale_sequence <= progress.sequence;
                 progress.note_stale_row();
             }
             progress.doubled_rows = keys.doubled_rows();
@@ -185,7 +191,7 @@ impl Draft {
     }
 }
 
-fn bad_rows(files: &[DataFile]) -> u64 {
+pub(crate) fn bad_rows(files: &[DataFile]) -> u64 {
     let of_file = |file: &DataFile| file.record_count.checked_sub(file.columns.get(&ERROR_FIELD_ID)?.null_count?);
     files.iter().filter_map(of_file).map(unsigned).fold(0, u64::saturating_add)
 }

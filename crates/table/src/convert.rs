@@ -67,6 +67,8 @@ pub(crate) struct Output {
     /// The rows that have to be written again with the values for their placeholders. `deletes` has them.
     pub(crate) stubs: Vec<(Stub, Vec<Borrowed>)>,
     pub(crate) doubted: DoubtedRows<KeyHash>,
+    /// One of the `stubs` is a row of an earlier commit.
+    pub(crate) has_changed_rows: bool,
     dead: Vec<Row>,
     /// The hash of the last record of the current batch, once it is converted.
     last_hash: u32,
@@ -452,7 +454,8 @@ impl Converter {
         output.bury(keys, own);
         let Some(live) = keys.last_recent(key).and_then(|last| keys.row(last.partition, key)) else { return };
         let (borrowed, uncommitted) = (keys.take_borrowed(key), output.unchanged.remove(&live));
-        let mut has_changed = uncommitted.is_some();
+        let is_committed = uncommitted.is_none();
+        let mut has_changed = !is_committed;
         // A committed row is completed again, and keeps the values that no better source has.
         let of_committed = |(value, search)| Lacked { value, source: Some(live.place()), search, is_lent: true };
         let mut values = uncommitted.unwrap_or_else(|| borrowed.into_iter().map(of_committed).collect());
@@ -468,6 +471,7 @@ impl Converter {
             has_changed |= before != *search;
         }
         output.keep_lacked(keys, Some(key), live, values);
+        output.has_changed_rows |= is_committed && has_changed;
         if !has_changed {
             output.unchanged.remove(&live);
         }

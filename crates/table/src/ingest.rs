@@ -252,11 +252,12 @@ impl OpenTable<'_> {
             added.push(self.write_file(self.new_url(FileKind::Parquet), Content::PositionDeletes, file).await?);
             operation = "overwrite";
         }
-        let fill = |empty| Draft {
+        let fill = |empty: Draft| Draft {
             operation,
             progress: progress.clone(),
             mapping: mapping.clone(),
             added: added.clone(),
+            has_changed_rows: empty.has_changed_rows || output.has_changed_rows,
             ..empty
         };
         let failure = match self.commit(Draft { keys, ..fill(self.draft()) }).await {

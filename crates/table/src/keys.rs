@@ -125,6 +125,11 @@ impl Keys {
         self.doubles.len() as u64
     }
 
+    /// Returns the places of all rows of the keys that have several. One may come twice.
+    pub(crate) fn doubled_places(&self) -> impl Iterator<Item = RowPlace> {
+        self.doubles.iter().flat_map(|((hash, _), row)| [self.shards[shard(*hash)][hash].1, *row]).map(Row::place)
+    }
+
     /// Compares a record with the recent one of its key.
     pub(crate) fn order(&self, key: &[u8], stamp: KeyStamp) -> KeyOrder {
         let hash = self.hash(key);

@@ -16,7 +16,7 @@
 //! - `convert`, `heartbeat`, `open`
 //! - `doubted_rows`, `owner`, `recopy`
 //! - `commit`, `compare`, `lost`, `scan`
-//! - `complete`
+//! - `complete`, `mended`
 //! - `ingest`, `rewrite`, `scrub`, `sweep`, `verify`
 //! - `writer`
 //! - `thread`
@@ -38,6 +38,7 @@ mod key_columns;
 mod key_schemas;
 mod keys;
 mod lost;
+mod mended;
 mod mirror;
 mod names;
 mod open;

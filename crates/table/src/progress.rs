@@ -6,7 +6,8 @@ use chronik_iceberg::{Properties, TableMetadata};
 use chronik_runtime::ids::{format_id, parse_id};
 use chronik_state::ids::TopicId;
 use chronik_state::table::{
-    DeletionSpan, Found, LastRecord, Mode, Origin, Position, Progress, RecentDeletions, RecentTimes, Runs, Unread,
+    Baseline, DeletionSpan, Found, LastRecord, Mode, Origin, Position, Progress, RecentDeletions, RecentTimes, Runs,
+    Unread,
 };
 use serde::{Deserialize, Serialize};
 
@@ -97,6 +98,21 @@ struct Stored {
     older_deletions: Vec<StoredSpan>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     awaited_offsets: Vec<i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    baseline: Option<StoredBaseline>,
+}
+
+/// The fields of a [`Baseline`], in their order.
+type StoredBaseline = (i64, Vec<i64>, u64, u64, u64, i64, i64);
+
+fn store_baseline(baseline: Baseline) -> StoredBaseline {
+    let Baseline { sequence, offsets, bad_rows, doubled_rows, undeleted_rows, bad_sequence, stale_sequence } = baseline;
+    (sequence, offsets, bad_rows, doubled_rows, undeleted_rows, bad_sequence, stale_sequence)
+}
+
+fn parse_baseline(stored: StoredBaseline) -> Baseline {
+    let (sequence, offsets, bad_rows, doubled_rows, undeleted_rows, bad_sequence, stale_sequence) = stored;
+    Baseline { sequence, offsets, bad_rows, doubled_rows, undeleted_rows, bad_sequence, stale_sequence }
 }
 
 /// A partition, and the fields of its [`DeletionSpan`].
@@ -198,6 +214,7 @@ pub(crate) fn properties(progress: &Progress) -> Properties {
         guessed_sequence: progress.guessed_sequence,
         bad_sequence: progress.bad_sequence,
         stale_sequence: progress.stale_sequence,
+        baseline: progress.baseline.clone().map(store_baseline),
         old_rows: progress.has_old_rows,
         json_subject: progress.has_json_subject,
         unclean_epochs: progress.unclean_epochs.clone().map(Vec::from_iter),
@@ -303,6 +320,7 @@ fn parse(json: &str) -> Option<Progress> {
         guessed_sequence: stored.guessed_sequence,
         bad_sequence: stored.bad_sequence,
         stale_sequence: stored.stale_sequence,
+        baseline: stored.baseline.map(parse_baseline),
         has_old_rows: stored.old_rows,
         has_json_subject: stored.json_subject,
         unclean_epochs: stored.unclean_epochs.map(|epochs| epochs.into_iter().collect()),
@@ -376,7 +394,7 @@ mod tests {
         assert!(parse(&newer).unwrap().lacks_recent_times);
         let newest = newer.replace(
             '}',
-            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"key_names":[48],"debezium":true,"guessed_sequence":49,"reached_key_schemas":[[[1,2],31]],"growth":[1,32],"origins":[["AgICAgICAgICAgICAgICAg","AwMDAwMDAwMDAwMDAwMDAw",[33],[34,35],[4],true]],"lacked_offsets":36,"passed_ends":[0,37],"last_records":[[1,38,39,40]],"superseded_records":41,"deletions":[[1,42,43,44]],"older_deletions":[[0,0,45,null]],"awaited_offsets":[46,47]}"#,
+            r#","record_hashes":[19,0],"doubted_ends":[[0,20]],"recent_ms":[[1,21,null]],"guessed_rows":22,"bad_sequence":23,"stale_sequence":24,"old_rows":false,"json_subject":true,"unclean_epochs":[[1,25]],"runs":[[1,26,27,28,29]],"loose_key_schemas":[30],"key_values":[3],"key_names":[48],"debezium":true,"guessed_sequence":49,"reached_key_schemas":[[[1,2],31]],"growth":[1,32],"origins":[["AgICAgICAgICAgICAgICAg","AwMDAwMDAwMDAwMDAwMDAw",[33],[34,35],[4],true]],"lacked_offsets":36,"passed_ends":[0,37],"last_records":[[1,38,39,40]],"superseded_records":41,"deletions":[[1,42,43,44]],"older_deletions":[[0,0,45,null]],"awaited_offsets":[46,47],"baseline":[56,[50],51,52,53,54,55]}"#,
         );
         assert_eq!(properties(&parse(&newest).unwrap())[PROPERTY], newest);
         assert_eq!(parse(&STORED.replace("\"version\":1", "\"version\":2")), None);

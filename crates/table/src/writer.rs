@@ -469,7 +469,7 @@ impl Writer {
         if table.progress.sequence > 0 && (!self.is_published || table.head() != record.head) {
             table.publish().await?;
         }
-        let missed_before = table.progress.missed_offsets;
+        let (missed_before, flaws_before) = (table.progress.missed_offsets, table.progress.row_flaws());
         let mut ingested = table.ingest(ends, !self.is_published).await?;
         if table.progress.sequence > loaded_sequence {
             context.moved_tables.borrow_mut().remove(&record.id);
@@ -480,6 +480,11 @@ impl Writer {
         let mut sweeping = None;
         if context.config().upkeep {
             ingested.note(self.rewrite(&mut table, settings).await)?;
+        }
+        if !self.is_published || table.progress.row_flaws() != flaws_before {
+            ingested.note(Box::pin(table.end_mended_flaws()).await)?;
+        }
+        if context.config().upkeep {
             sweeping = context.sweeps.try_acquire().ok().filter(|_| self.owes_sweep || is_due(table.sweep_due_ms()));
             if sweeping.is_some() {
                 self.owes_sweep = true;

@@ -9,7 +9,8 @@ use alloc::vec::Vec;
 
 use super::key_schemas::KEY_SCHEMAS_MAX;
 use super::{
-    Cause, LastRecord, Mode, Origin, Phase, Position, Reading, RecentDeletions, RecentTimes, Runs, Table, Unread,
+    Baseline, Cause, LastRecord, Mode, Origin, Phase, Position, Reading, RecentDeletions, RecentTimes, Runs, Table,
+    Unread,
 };
 use crate::ids::{LeaderEpoch, Offset, TimestampMs, TopicId};
 use crate::rule::{Rule, upheld};
@@ -48,6 +49,7 @@ pub struct Progress {
     /// See [`Flaws`](super::Flaws).
     pub bad_sequence: i64,
     pub stale_sequence: i64,
+    pub baseline: Option<Baseline>,
     /// The same; `None` until a writer of version 0.15 has looked.
     pub has_old_rows: Option<bool>,
     /// By partition, while `is_partial`. Without the key scope `topic`, versions up to 0.20.5 counted only deletions.

@@ -19,7 +19,7 @@ pub(crate) const OUTSIDE_URL: &str = "lies outside `tables.url`";
 /// The facts about a table's wrong rows that the metadata have from level 13 on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Flaws {
-    /// The sequence number of the last snapshot that has added a bad row; 0 if it is unknown.
+    /// No snapshot with a higher sequence number has added a bad row that is still there; 0 if it is unknown.
     pub bad_sequence: i64,
     /// The same for doubled and stale rows.
     pub stale_sequence: i64,

@@ -12,8 +12,9 @@
 //! `losses` finds the places at which a log may lack records, and `inherited` keeps the files of a clone's original.
 //! `key_schemas` stops a table whose keys change their bytes. `restored` and `origins` move a table to a restored topic.
 //! `recopy` lets the table of a mirror wait for the records that its link copies again.
-//! `doubted_rows` finds the new rows whose key one of the `recent_deletions` has deleted.
+//! `doubted_rows` finds the new rows whose key one of the `recent_deletions` has deleted. `baseline` ends the report of mended rows.
 
+mod baseline;
 mod commit;
 mod configs;
 mod deletes;
@@ -39,6 +40,7 @@ mod tests;
 mod topic_changes;
 mod upkeep;
 
+pub use baseline::{Baseline, RowFlaw};
 pub use commit::{Found, Progress, Stop, Sweep};
 pub use configs::{
     FOREIGN_IDS_MARK, INTERVAL_CONFIG, KEY_SCOPE_CONFIG, KeyScope, Mode, RETENTION_CONFIG, SUBJECTS_CONFIG,
