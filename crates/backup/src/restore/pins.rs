@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use chronik_client::{Cluster, Topics};
+use chronik_tier::StoreError;
 use chronik_tier::backup::{BackupError, Lease, Pin, Pinned, Repository, Topic};
 use chronik_units::text::harmless;
 use futures_util::future::LocalBoxFuture;
@@ -52,12 +53,16 @@ impl OwnPins {
             }
             pins.0.push(pin);
         }
-        if let Some(pin) = pins.0.iter().find(|pin| matches!(pin.source, Pinned::Backup(_)))
-            && timeout(DELETION_PATIENCE, outlast_deletions(repository, pin)).await.is_err()
-        {
-            observer.remark(
-                "warning: a `backup delete` that began before this restore has not ended, and may take its backup",
-            );
+        if let Some(pin) = pins.0.iter().find(|pin| matches!(pin.source, Pinned::Backup(_))) {
+            match timeout(DELETION_PATIENCE, outlast_deletions(repository, pin)).await {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => observer.remark(&harmless(&format!(
+                    "warning: the restore cannot see whether a `backup delete` is running, which may take its backup: {error}"
+                ))),
+                Err(_) => observer.remark(
+                    "warning: a `backup delete` that began before this restore has not ended, and may take its backup",
+                ),
+            }
         }
         cluster.restart_deadline();
         for source in sources {
@@ -113,12 +118,13 @@ pub(super) async fn is_given_up(number: u64, repository: &Repository) -> bool {
 }
 
 /// Waits for the deletions that may have chosen their backups before the pins. A later one sees the pins.
-async fn outlast_deletions(repository: &Repository, own: &Pin) {
-    let mut running = Lease::of_deletions(&repository.store, &own.key).await.unwrap_or_default();
+async fn outlast_deletions(repository: &Repository, own: &Pin) -> Result<(), StoreError> {
+    let mut running = Lease::of_deletions(&repository.store, &own.key).await?;
     while !running.is_empty() {
         sleep(LOOK_EVERY).await;
         if let Ok(valid) = Lease::of_deletions(&repository.store, &own.key).await {
             running.retain(|key| valid.contains(key));
         }
     }
+    Ok(())
 }

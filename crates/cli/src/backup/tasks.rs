@@ -72,7 +72,7 @@ pub(super) async fn restore(
         let of_pins = [
             (Operation::Put, pins),
             (Operation::List, backups.min(1)),
-            (Operation::Head, backups + backups.min(1)),
+            (Operation::Head, backups),
             (Operation::Delete, pins),
         ];
         let report = Report::new("would be restored").planning(Operation::Get, requests, bytes);

@@ -52,8 +52,9 @@ impl<'a> Lease<'a> {
 
     /// Returns the keys of the deletions that may be running. The caller has just written `own_key`, which tells the time of the store.
     pub async fn of_deletions(store: &Store, own_key: &str) -> Result<BTreeSet<String>, StoreError> {
-        let now_ms = store.head(own_key).await?.modified_ms;
         let (objects, prefix) = (store.list(LEASES).await?, prefix_of(Purpose::Delete));
+        // Without that time, no lease counts as expired.
+        let now_ms = objects.iter().find(|object| object.key == own_key).map_or(0, |own| own.modified_ms);
         let valid = valid_keys(&objects, now_ms);
         Ok(valid.filter(|key| key.starts_with(&prefix)).cloned().collect())
     }
