@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use chronik_operations::patterns::Patterns;
 use chronik_tier::backup::{Manifest, Repository, Summary, Topic};
-use chronik_units::text::{harmless, listed};
+use chronik_units::text::harmless;
 
-use super::newer::{EARLIER_BACKUPS_MAX, longer_topics};
+use super::newer::{EARLIER_BACKUPS_MAX, list, longer_topics};
 use crate::chain::is_damage;
 use crate::clocks::is_misdated;
 use crate::error::Error;
@@ -35,9 +35,9 @@ pub(super) async fn check(
     rivals.retain(|summary| stored_ms.get(&summary.id) > stored_ms.get(own));
     rivals.sort_by_key(|summary| Reverse(stored_ms.get(&summary.id)));
     let ids = BTreeSet::from_iter(chosen.contents.topics.iter().map(|topic| &topic.id));
-    let list = |topics: Vec<&Topic>| {
+    let wanted_of = |topics: Vec<&Topic>| {
         let names = Patterns::new(wanted).choose(topics.iter().map(|topic| topic.name.clone()), |_| false).names;
-        (!names.is_empty()).then(|| listed("topic", &Vec::from_iter(names.iter().map(String::as_str))))
+        list("topic", &names)
     };
     let mut lacks = None;
     for summary @ Summary { id, .. } in rivals.into_iter().take(EARLIER_BACKUPS_MAX) {
@@ -61,9 +61,9 @@ pub(super) async fn check(
         let why = format!(
             "which backup {id} has. The store has got it later, so a clock may have been wrong: restore it with --backup {id}"
         );
-        lacks = lacks.or(list(known).map(|topics| format!("further records of {topics}, {why}")));
+        lacks = lacks.or(wanted_of(known).map(|topics| format!("further records of {topics}, {why}")));
         // A copy of the store has other times, so these may also have been deleted before the chosen backup.
-        if let Some(topics) = list(further) {
+        if let Some(topics) = wanted_of(further) {
             observer.remark(&harmless(&format!("warning: the restore leaves out {topics}, {why}")));
         }
     }

@@ -326,7 +326,7 @@ fn job(summary: &Summary) -> (&str, &[String], bool) {
     (&summary.cluster_id, &summary.selection, summary.journal_number.is_some())
 }
 
-fn list(noun: &str, names: &[String]) -> Option<String> {
+pub(super) fn list(noun: &str, names: &[String]) -> Option<String> {
     (!names.is_empty()).then(|| listed(noun, &Vec::from_iter(names.iter().map(String::as_str))))
 }
 

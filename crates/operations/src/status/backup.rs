@@ -107,7 +107,7 @@ pub fn summary(status: &JournalStatus) -> String {
         _ if is_stopped(status) => "stopped".to_owned(),
         _ if status.damage.is_some() => "damaged".to_owned(),
         Some(lag_ms) => format!("{:.1} s behind{reach}, {check}", lag_ms as f64 / 1e3),
-        None => match status.uncovered_ms {
+        None => match status.uncovered_ms.filter(|age_ms| *age_ms >= 1000) {
             Some(age_ms) => format!("no exact point of the last {} s is known", age_ms / 1000),
             None => "no exact point is known yet".to_owned(),
         },

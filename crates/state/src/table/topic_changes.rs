@@ -73,6 +73,7 @@ impl Table {
             _ if !upheld(Rule::DeletionsCountMissedOffsets) => return None,
             (0, false) => return None,
             (0, true) => "could not be compared with all partitions, so it may lack records".into(),
+            (1, _) => "lacked at least 1 offset".into(),
             _ => format!("lacked at least {missed} offsets"),
         };
         let mut table = self.without_topic(&lacked);
