@@ -1,4 +1,4 @@
-"""The report of a table ends when its new wrong rows are gone, although acknowledged ones remain."""
+"""A table is reported exactly while it has wrong rows that no operator has seen and acknowledged."""
 
 import time
 
@@ -84,3 +84,20 @@ def an_expired_bad_row_ends_the_report(cx):
     configure(node, topic, {"chronik.table.retention.ms": "86400000"})
     until_reported(cx)
     until(node, topic, bad_rows=1)
+
+
+@case(**OWN)
+def a_resume_acknowledges_no_stale_rows_that_the_key_scope_hides(cx):
+    node, topic = single_node(cx), cx.topic(2, UPSERT | {"chronik.table.key.scope": "partition"})
+    send(cx, topic, [("key", body("value"))], partition=0)
+    send(cx, topic, [("key", body("value")), ("other", BAD)], partition=1)
+    until(node, topic, rows=3)
+    until_reported(cx, f"{topic} has bad rows (1)")
+    resume(node, topic)
+    until_reported(cx)
+    node.stop()
+    node.start()
+    configure(node, topic, {"chronik.table.key.scope": "topic"})
+    until_reported(cx, f"{topic} has doubled or stale rows (up to 1)")
+    resume(node, topic)
+    until_reported(cx)

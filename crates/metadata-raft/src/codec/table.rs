@@ -30,6 +30,8 @@ pub(super) struct Table {
     acknowledged_sequence: i64,
     #[prost(bool, tag = "8")]
     was_off: bool,
+    #[prost(bool, tag = "9")]
+    has_unseen_stale_rows: bool,
 }
 
 /// The encoding of a table's newest commit, which its writer also sends to the metadata leader.
@@ -97,6 +99,7 @@ impl From<&TableRecord> for Table {
             acknowledged_offsets: table.acknowledged_offsets,
             acknowledged_sequence: table.acknowledged_sequence,
             was_off: table.was_off,
+            has_unseen_stale_rows: table.has_unseen_stale_rows,
             head: Some(table.head.clone().into()),
         }
     }
@@ -106,7 +109,17 @@ impl TryFrom<Table> for TableRecord {
     type Error = CodecError;
 
     fn try_from(table: Table) -> Result<Self, CodecError> {
-        let Table { name, id, phase, trouble, acknowledged_offsets, acknowledged_sequence, was_off, head } = table;
+        let Table {
+            name,
+            id,
+            phase,
+            trouble,
+            acknowledged_offsets,
+            acknowledged_sequence,
+            was_off,
+            has_unseen_stale_rows,
+            head,
+        } = table;
         let phase = *PHASES.get(phase as usize).ok_or(CodecError::UnknownKind)?;
         let head = head.map(Head::try_from).transpose()?;
         Ok(TableRecord {
@@ -118,6 +131,7 @@ impl TryFrom<Table> for TableRecord {
                     trouble,
                     acknowledged_offsets,
                     acknowledged_sequence,
+                    has_unseen_stale_rows,
                     was_off,
                     head,
                 })
@@ -274,6 +288,7 @@ mod tests {
             trouble: Some("t".into()),
             acknowledged_offsets: 13,
             acknowledged_sequence: 18,
+            has_unseen_stale_rows: true,
             was_off: true,
             head: head.clone(),
         };

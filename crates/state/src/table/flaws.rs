@@ -181,14 +181,21 @@ impl Table {
         let (totals, acknowledged) = (&self.head.totals, self.acknowledged_sequence);
         let is_new =
             |sequence: i64| acknowledged == 0 || (sequence > acknowledged && upheld(Rule::NewFlawsAreReported));
+        let has_new_stale_rows = is_new(totals.flaws.stale_sequence) || self.has_unseen_stale_rows;
         OpenFlaws {
             bad_rows: if is_new(totals.flaws.bad_sequence) { totals.bad_rows } else { 0 },
-            stale_rows: if is_new(totals.flaws.stale_sequence) { self.stale_rows(key_scope) } else { 0 },
+            stale_rows: if has_new_stale_rows { self.stale_rows(key_scope) } else { 0 },
             guessed_rows: self.guessed_rows(),
             has_old_rows: totals.flaws.has_old_rows && acknowledged == 0,
             may_mix_fields: totals.flaws.mixed_columns > 0 && acknowledged == 0,
             may_split_fields: totals.flaws.split_columns > 0 && acknowledged == 0,
         }
+    }
+
+    /// Acknowledges the wrong rows that the status shows with this key scope.
+    pub(super) fn acknowledge_rows(&mut self, key_scope: KeyScope) {
+        self.has_unseen_stale_rows = self.open_flaws(KeyScope::Auto).stale_rows > self.stale_rows(key_scope);
+        self.acknowledged_sequence = self.head.sequence;
     }
 
     pub(crate) fn needs_level_13(&self) -> bool {
@@ -232,6 +239,7 @@ impl Image {
         let without = |name: &str| {
             let mut table = Table::clone(self.tables().table(name).filter(|table| table.needs_level_13())?);
             (table.acknowledged_sequence, table.head.totals.flaws) = (0, Flaws::default());
+            table.has_unseen_stale_rows = false;
             Some(Record::Table(TableRecord { name: name.into(), table: Some(table.into()) }))
         };
         self.tables().names().into_iter().filter_map(|name| without(name)).collect()

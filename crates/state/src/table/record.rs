@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{Accepted, Flaws, Kind, LACKS_DELETED_TOPIC, Mode, OpenFlaws, Reason, TABLE_CONFIG};
+use super::{Accepted, Flaws, KeyScope, Kind, LACKS_DELETED_TOPIC, Mode, OpenFlaws, Reason, TABLE_CONFIG};
 use crate::ids::{BrokerId, LogId, Offset, TimestampMs, TopicId};
 use crate::metadata::record::{ConfigResourceKind, Record};
 use crate::metadata::{Image, SharedMap};
@@ -42,6 +42,8 @@ pub struct Table {
     pub acknowledged_offsets: u64,
     /// An operator has acknowledged the wrong rows of the snapshots up to this one. 0 below level 13.
     pub acknowledged_sequence: i64,
+    /// That does not cover the stale rows, because the key scope `partition` has hidden them from the operator.
+    pub has_unseen_stale_rows: bool,
     /// An operator has switched this table off since it last had all records. Compaction has not waited for it meanwhile.
     pub was_off: bool,
     pub head: Head,
@@ -365,7 +367,9 @@ impl Image {
                 table.acknowledged_offsets = table.head.totals.missed_offsets;
                 table.head.totals.has_guessed_order = false;
                 if self.is_level_13() {
-                    table.acknowledged_sequence = table.head.sequence;
+                    table.acknowledge_rows(
+                        self.topic(name).map_or(KeyScope::Auto, |topic| KeyScope::of(&topic.configs)),
+                    );
                 }
             }
         }

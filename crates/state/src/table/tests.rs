@@ -457,6 +457,19 @@ fn wrong_rows_are_a_trouble_from_level_13_on_until_they_are_gone_or_acknowledged
 }
 
 #[test]
+fn an_acknowledgement_covers_no_stale_rows_that_the_key_scope_has_hidden() {
+    let flaws = Flaws { stale_sequence: 2, ..Flaws::default() };
+    let head = Head { sequence: 3, totals: Totals { stale_rows: 1, flaws, ..Totals::default() }, ..Head::default() };
+    let mut table = Table { head, ..Table::default() };
+    let scopes = [KeyScope::Partition, KeyScope::Partition, KeyScope::Auto, KeyScope::Partition];
+    let reported = scopes.map(|scope| {
+        table.acknowledge_rows(scope);
+        table.open_flaws(KeyScope::Topic).stale_rows
+    });
+    assert_eq!(reported, [1, 1, 0, 0]);
+}
+
+#[test]
 fn lost_times_make_no_row_of_a_single_partition_stale() {
     let counted = |partitions: usize| {
         let positions = vec![Position::first(0, 0); partitions];
