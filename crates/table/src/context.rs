@@ -39,6 +39,8 @@ pub(crate) struct Context {
     pub(crate) own_tables: RefCell<BTreeSet<u64>>,
     /// The ids of the tables that this process has found after a move of its data directory, until their next commit.
     pub(crate) moved_tables: RefCell<BTreeSet<u64>>,
+    /// The ids of the tables of which the background check has missed a file, until their writer looks for it.
+    pub(crate) suspected_tables: RefCell<BTreeSet<u64>>,
     /// `None` until they were read from the disk.
     pub(crate) set_backs: Mutex<Option<Rc<SetBacks>>>,
     /// The disk has appeared on another machine at this time, and the earlier files of the tables still stay.
@@ -91,6 +93,7 @@ impl Context {
             has_tried_beat: Cell::new(false),
             own_tables,
             moved_tables: RefCell::default(),
+            suspected_tables: RefCell::default(),
             set_backs,
             hold_since_ms: Cell::new(None),
             has_noted_machine: Cell::new(false),

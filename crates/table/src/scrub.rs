@@ -166,11 +166,11 @@ impl Round {
         while self.bytes < end_bytes {
             let Some((url, bytes)) = self.pending.last().cloned() else { break };
             match table.check(&url, bytes).await {
-                Err(Fault::Lost(..)) if self.sequence != record.head.sequence => {}
                 Err(Fault::Lost(..)) if table.has_writer() => {
-                    self.has_lost_file = true;
+                    self.has_lost_file |= self.sequence == record.head.sequence;
                     table.wake_writer();
                 }
+                Err(Fault::Lost(..)) if self.sequence != record.head.sequence => {}
                 checked => checked?,
             }
             self.pending.pop();
@@ -294,6 +294,7 @@ impl Round {
 impl Scrubbed<'_> {
     /// The writer looks for lost files in a turn, and its next one may be an hour away.
     fn wake_writer(&self) {
+        self.context.suspected_tables.borrow_mut().insert(self.record.id);
         self.context.tables.urgent.send_modify(|names| _ = names.insert(self.name.to_owned()));
     }
 

@@ -296,6 +296,9 @@ impl Writer {
         let unclean_epochs = sum_of_unclean_epochs(&topic);
         self.is_published &= std::mem::replace(&mut self.unclean_epochs, unclean_epochs) == unclean_epochs;
         let has_all = ends.offsets.iter().map(Result::as_ref).eq(record.head.offsets.iter().map(Ok));
+        if self.context.suspected_tables.borrow_mut().remove(&record.id) {
+            self.verify_due = Instant::now();
+        }
         let has_upkeep = is_due(self.rewrite_due_ms) || is_due(self.sweep_due_ms) || self.verify_due <= Instant::now();
         let is_idle = has_all && self.is_published && !has_upkeep && !self.context.is_copy_for(record.id);
         let former_verify_due = self.verify_due;

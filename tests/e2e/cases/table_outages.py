@@ -154,3 +154,15 @@ def the_status_names_a_node_with_another_url(cx):
         other.start()
         cluster.wait_in_sync(topic)
         eventually(lambda examples=examples: table_problems(cx) == examples, lambda: f"the status has changed from {table_problems(cx)}")
+
+
+@breadth
+@own_node
+def a_table_in_a_bucket_reports_the_file_that_the_background_check_misses(cx):
+    store = S3(cx)
+    node = tables.single_node(cx, store)
+    topic = with_rows(cx, node)
+    eventually(lambda: tables.status(node, topic)["checked_ms"], "the files are checked", WAIT_S)
+    store.delete(next(key for key in store.keys("tables/") if key.endswith(".parquet")))
+    # The writer's own next look is five minutes away.
+    assert "is missing" in tables.until(node, topic, timeout_s=200, state="waiting")["reason"]
