@@ -93,7 +93,7 @@ async fn copy_all(link: &Link, source: &Cluster, cluster_id: &str) -> Result<Cop
     let (left_out, withdrawals) = stored.map_err(|error| OperationError::NotYet(error.to_string()))?;
     notes.extend(left_out);
     let fences = access.acls.iter().flatten().filter(|acl| is_fence(acl)).map(ToString::to_string).collect();
-    Ok(CopiedAccess { notes, acls_missing, fences, withdrawals: remember(link, withdrawals) })
+    Ok(CopiedAccess { notes, acls: access.acls, acls_missing, fences, withdrawals: remember(link, withdrawals) })
 }
 
 fn withdrawal(record: &Record) -> Option<String> {

@@ -167,8 +167,8 @@ impl PartitionCopy {
     }
 
     /// Returns the offset before which the source has deleted records that the mirror still has.
-    pub(crate) fn deletion(&self) -> Option<Offset> {
-        Copier::deletion(self.log(), self.source_offsets.get()?.log_start_offset)
+    pub(crate) fn deletion(&self, image: &Image) -> Option<Offset> {
+        Copier::deletion(self.stored(image), self.log(), self.source_offsets.get()?.log_start_offset)
     }
 
     /// Takes a response to a fetch. Returns the report that has to be committed before the same call can append.

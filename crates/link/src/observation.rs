@@ -85,6 +85,10 @@ pub(crate) fn state(
 pub(crate) fn stored_trouble(stored: &MirrorPartition, index: i32) -> Option<Trouble> {
     let MirrorPartition { missed_offsets, missed_until, .. } = stored;
     let (cause, detail) = match stored.diverged_at {
+        Some(_) if stored.is_doubted => (
+            Cause::Diverged,
+            "the source may have lost records that the copy has, and has deleted all offsets that would tell".to_owned(),
+        ),
         Some(offset) => {
             (Cause::Diverged, format!("the source has other records than the copy from offset {offset} on, or earlier"))
         }

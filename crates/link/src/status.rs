@@ -11,6 +11,7 @@ use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_runtime::config::Config;
 use chronik_runtime::config::links::LinkConfig;
+use chronik_state::access::acl::Acl;
 use chronik_state::health::Health;
 use chronik_state::ids::{LogId, TimestampMs, TopicId};
 use chronik_state::link::{CLOSED_MS_MAX, Finding, Mirror, Phase, Selection};
@@ -67,6 +68,8 @@ pub(crate) struct Round {
 pub(crate) struct CopiedAccess {
     /// A sentence for each part that it has left out.
     pub(crate) notes: Vec<String>,
+    /// The source's ACLs, until the round has passed them on.
+    pub(crate) acls: Option<Vec<Acl>>,
     /// The reason why the source's ACLs are unknown. A new mirror could then show records that the source denies.
     pub(crate) acls_missing: Option<String>,
     /// The ACLs that close topics of the source, and are not copied.

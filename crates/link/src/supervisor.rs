@@ -142,7 +142,7 @@ async fn follow_starts(link: &Link, copies: &Copies) {
     loop {
         sleep(DELETE_EVERY).await;
         let (image, mut topics) = (link.image(), BTreeMap::<_, Vec<_>>::new());
-        for (log, offset) in copies.borrow().iter().filter_map(|(log, copy)| Some((*log, copy.deletion()?))) {
+        for (log, offset) in copies.borrow().iter().filter_map(|(log, copy)| Some((*log, copy.deletion(&image)?))) {
             let Some(topic) = image.topic_by_id(log.topic).filter(|topic| topic.mirror_link().is_some()) else {
                 continue;
             };

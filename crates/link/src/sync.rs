@@ -89,9 +89,16 @@ async fn round(link: &Link) -> Result<Option<Round>, Trouble> {
         source.doubts = replacement::doubts(link, mirrors).await;
     }
     // Denials have to hold before a new mirror shows its records.
-    let access = access::copy(link, &cluster, &source.cluster_id).await;
-    *link.progress().notes.lock() =
-        access.notes.iter().chain(&*link.group_notes.borrow()).take(NOTES_MAX).map(printable).collect();
+    let mut access = access::copy(link, &cluster, &source.cluster_id).await;
+    (source.acls, source.acls_missing) = (access.acls.take(), access.acls_missing.clone());
+    let reopened = link.image().reopened_sources(&config.name, &source);
+    *link.progress().notes.lock() = reopened
+        .iter()
+        .chain(&access.notes)
+        .chain(&*link.group_notes.borrow())
+        .take(NOTES_MAX)
+        .map(printable)
+        .collect();
     let decided = link.links.metadata.submit_at(link.appender.reactor(), |controller, offset| {
         let decide = |selection| {
             controller.sync_topics(&config.name, selection, &source, &mut || TopicId(random_id()), (offset, now_ms()))

@@ -9,6 +9,7 @@ from harness.commands import REFUSED
 from harness.compaction import COMPACT, compact, purge_tombstones
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines
+from harness.link_logins import admit_link, link_with_login, secured_sites
 from harness.links import POLICY_VIOLATION, Site, linked, start, wait_for_round, wait_until_equal
 from harness.records import produce_all
 from harness.registry import breadth, case
@@ -65,6 +66,88 @@ def a_mirror_that_is_ahead_of_its_restored_source_stops(cx):
     west.start()
     west.wait_for_state("orders", "DIVERGED")
     equal(west.values("orders"), ["saved", "lost"])
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_mirror_keeps_the_last_copy_of_offsets_that_its_restored_source_has_deleted(cx):
+    east, west = linked(cx)
+    backups, starts = Backups(east, Directory(east)), {"equal": 2, "beyond": 3, "resumed": 1}
+    for topic in *starts, "moved":
+        east.write(east.topic(name=topic), "saved")
+    backups("create")
+    for topic in *starts, "moved":
+        east.write(topic, "lost")
+        wait_until_equal(east, west, topic)
+    west.link("promote", "moved")
+    west.stop()
+    lose(east)
+    east.start()
+    backups("restore")
+    for topic, offset in starts.items():
+        east.write(topic, "at the same offset", "later", "last")
+        delete_before(east, topic, offset)
+    west.start()
+    west.wait_for_state("resumed", "DIVERGED")
+    delete_before(east, "resumed", 2)
+    kept = west.values("resumed")
+    west.link("resume", "resumed")
+    wait_for_round(east, west)
+    for topic in starts:
+        west.wait_for_state(topic, "DIVERGED")
+    wait_for_round(east, west)
+    equal([west.values(topic) for topic in starts], [["saved", "lost"], ["saved", "lost"], kept])
+    assert "lost" in kept and "topic moved was promoted here" in west.link("status", code=None).out
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_restored_source_brings_no_revoked_right_back_to_its_mirror(cx):
+    east, west = secured_sites(cx, "east", "west")
+    backups = Backups(east, Directory(east))
+    link_with_login(west, east)
+    start(east, west)
+    admit_link(east)
+    east.write(east.topic(name="orders"), "saved")
+
+    def has_acl(user):
+        return user in commands.run(west, "acl", "list", "-o", "json").out
+
+    commands.run(east, "acl", "add", "--user", "leaver", "--operation", "Read", "--topic", "orders")
+    eventually(lambda: has_acl("leaver"), "the right is copied")
+    backups("create")
+    commands.run(east, "acl", "remove", "--user", "leaver", "--yes")
+    commands.run(east, "acl", "add", "--user", "suspect", "--operation", "Read", "--topic", "orders", "--deny")
+    eventually(lambda: has_acl("suspect") and not has_acl("leaver"), "the changes are copied")
+    lose(east)
+    east.start()
+    backups("restore")
+    east.write("orders", "later")
+    wait_until_equal(east, west, "orders")
+    commands.run(east, "acl", "add", "--user", "newcomer", "--operation", "Read", "--topic", "orders")
+    eventually(lambda: has_acl("newcomer"), "a new right is copied")
+    equal((has_acl("leaver"), has_acl("suspect")), (False, True))
+    said = west.link("status", code=None).out
+    assert "leaver" in said and "suspect" in said, said
+    commands.run(east, "acl", "remove", "--user", "leaver", "--yes")
+    commands.run(west, "acl", "remove", "--user", "suspect", "--deny", "--yes")
+    eventually(lambda: west.link("status", code=None).code == commands.DONE, "both clusters agree")
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_restore_names_the_topics_that_were_closed_after_its_point(cx):
+    journal = Journal(cx, Directory(cx)).start()
+    for topic in "moved", "stayed":
+        produce_lines(cx, cx.topic(name=topic), "record")
+    journal.wait()
+    until = str(int(time.time() * 1000))
+    saved = journal.backups("create")["backup"]
+    commands.run(cx, "topic", "set", "moved", "chronik.read.only=true")
+    journal.wait()
+    commands.run(cx, "topic", "delete", "moved", "stayed", "--yes")
+    journal.wait()
+    for point in ["--until", until], ["--backup", saved]:
+        for options, is_named in ([], True), (["--prefix", "copy."], False), (["--set", "chronik.read.only=true"], False):
+            said = journal.backups.run("restore", "moved", "stayed", "--dry-run", *point, *options).error
+            equal("topic `moved`: closed to producers" in " ".join(said.split()), is_named, said)
 
 
 @breadth
@@ -304,3 +387,20 @@ def a_mirror_from_an_earlier_backup_hides_no_records_of_a_later_one(cx):
     equal(backups("restore", "--backup", saved[0])["lacks"], [])
     [lacks] = backups("restore", code=commands.INCOMPLETE)["lacks"]
     assert "mirror `orders`" in lacks, lacks
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_restore_names_a_promoted_topic_that_was_closed_again(cx):
+    east, west = linked(cx)
+    backups = Backups(west, Directory(west))
+    east.write(east.topic(name="orders"), "record")
+    wait_until_equal(east, west, "orders")
+    west.link("promote", "orders")
+    saved = backups("create")["backup"]
+    commands.run(west, "topic", "set", "orders", "chronik.read.only=true")
+    backups("create")
+    west.broker.tables = {name: keys for name, keys in west.broker.tables.items() if not name.startswith("cluster.datacenters")}
+    lose(west)
+    west.start()
+    assert "closed to producers" in backups.run("restore", "orders", "--backup", saved).error

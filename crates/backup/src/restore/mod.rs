@@ -12,6 +12,7 @@ mod deletions;
 mod earlier;
 mod expired_points;
 mod exposure;
+mod fences;
 mod foreign_ids;
 mod gaps;
 mod groups;

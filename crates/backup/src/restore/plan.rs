@@ -22,8 +22,8 @@ use super::foreign_ids::ForeignIds;
 use super::maker::Maker;
 use super::tail::Tail;
 use super::{
-    expired_points, gaps, misdated, moved, newer, omitted, others, reach, retention, retired, schema_ids, skipped,
-    state, warnings,
+    expired_points, fences, gaps, misdated, moved, newer, omitted, others, reach, retention, retired, schema_ids,
+    skipped, state, warnings,
 };
 use crate::budget::Budget;
 use crate::catalogue::{self, Catalogue, no_backup};
@@ -125,6 +125,9 @@ pub(super) async fn make(
     let renamed = renamed.map(|topic| topic.id.clone()).collect();
     if has_until && !options.is_whole() {
         warnings::of_other_transactions(&manifest.contents.topics, &renamed, &tail, observer);
+    }
+    if !wants_last {
+        Box::pin(fences::warn_of_later(&manifest, &renamed, options, repository, observer)).await;
     }
     Box::pin(state::plan(&mut manifest, &renamed, is_successor, options, cluster, observer)).await?;
     let is_incomplete = |topic: &&Topic| tail.incomplete.as_ref().is_some_and(|ids| ids.contains(&topic.id));

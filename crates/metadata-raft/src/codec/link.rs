@@ -76,6 +76,8 @@ struct Partition {
     cut_epoch: i32,
     #[prost(sint64, optional, tag = "11")]
     earlier_reached_ms: Option<i64>,
+    #[prost(bool, tag = "12")]
+    is_doubted: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -191,6 +193,7 @@ impl From<&state::MirrorPartition> for Partition {
             missed_offsets: partition.missed_offsets,
             missed_until: partition.missed_until,
             is_stale: partition.is_stale,
+            is_doubted: partition.is_doubted,
             complete_ms: partition.complete_ms,
             earlier_reached_ms: partition.earlier_reached_ms,
             opened_epoch: partition.opened_epoch,
@@ -215,6 +218,7 @@ impl From<Partition> for state::MirrorPartition {
             missed_offsets: partition.missed_offsets,
             missed_until: partition.missed_until,
             is_stale: partition.is_stale,
+            is_doubted: partition.is_doubted,
             complete_ms: partition.complete_ms,
             earlier_reached_ms: partition.earlier_reached_ms,
             opened_epoch: partition.opened_epoch,
@@ -245,6 +249,7 @@ mod tests {
             missed_offsets: 4,
             missed_until: 5,
             is_stale: true,
+            is_doubted: true,
             complete_ms: 6,
             earlier_reached_ms: Some(0),
             opened_epoch: Some(0),

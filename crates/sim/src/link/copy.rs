@@ -145,7 +145,7 @@ impl World {
                 }
                 let site = &mut self.sites[place.at];
                 let is_elected = site.leader(place.log).is_some_and(|(node, _)| node == place.node);
-                if let Some(offset) = Copier::deletion(local, log.start).filter(|_| is_elected) {
+                if let Some(offset) = Copier::deletion(stored, local, log.start).filter(|_| is_elected) {
                     site.partition(place.log).delete_before(place.node, offset);
                 }
             }

@@ -6,9 +6,9 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::LEVEL;
-use super::authority::{Authority, co_owner, covers, former_owner, moved_from, moved_key, shared_with};
+use super::authority::{Authority, co_owner, covers, former_owner, held_against, moved_from, moved_key, shared_with};
 use super::mirror::{LinkRecord, Links};
+use super::{LEVEL, held_acls};
 use crate::access::acl::{
     ALL_PRINCIPALS, Acl, CHANGES_MAX, Operation, PatternType, Permission, ResourceType, WILDCARD,
 };
@@ -172,7 +172,10 @@ fn sync_acls(
     let is_copy = |acl: &&Acl| has_owner(acl, source.cluster_id) || !upheld(Rule::OnlyCopiedAclsAreRemoved);
     let removed = image.acls().iter().filter(is_copy).filter(|acl| !wanted.contains(*acl));
     let mut changes: Vec<(&Acl, bool)> = removed.map(|acl| (acl, false)).collect();
-    let is_new = |acl: &&Acl| !image.acls().contains(acl) && !has_owner(acl, &moved) && !is_fence(acl);
+    held_acls::review(image, authority, (source.cluster_id, &wanted), decision);
+    let held = held_against(source.cluster_id);
+    let is_new =
+        |acl: &&Acl| !image.acls().contains(acl) && !has_owner(acl, &moved) && !has_owner(acl, &held) && !is_fence(acl);
     for acl in wanted.iter().filter(|_| !authority.is_retired()).filter(is_new) {
         if has_owner(acl, &shared) && acl.permission == Permission::Allow {
             decision.reply.push(format!(
@@ -241,7 +244,7 @@ fn follow_revocations(
 }
 
 /// Returns the ACL that gives the same rights on the mirrors.
-fn with_prefix(acl: &Acl, prefix: &str) -> Acl {
+pub(super) fn with_prefix(acl: &Acl, prefix: &str) -> Acl {
     match acl.resource_type == ResourceType::Topic && !prefix.is_empty() {
         true if acl.name == WILDCARD && acl.pattern_type == PatternType::Literal => {
             Acl { name: prefix.into(), pattern_type: PatternType::Prefixed, ..acl.clone() }

@@ -9,6 +9,12 @@ use crate::metadata::Image;
 
 const MOVED: &str = "moved:";
 const SHARED: &str = "shared:";
+const HELD: &str = "held:";
+
+/// Returns the owner that is stored for an ACL in which the link does not follow this restored cluster.
+pub(super) fn held_against(cluster_id: &str) -> String {
+    format!("{HELD}{cluster_id}")
+}
 
 /// Returns the owner that is stored for an ACL which operators have created both here and in this cluster.
 pub(super) fn shared_with(cluster_id: &str) -> String {

@@ -195,7 +195,9 @@ impl Controller {
     fn forget_findings(&self, topic: &Topic) -> Vec<Record> {
         let forget = |log| {
             let stored = self.image().links().partition(log);
-            let next = MirrorPartition { diverged_at: None, missed_offsets: 0, is_stale: false, ..stored.clone() };
+            let is_doubted = stored.is_doubted || stored.diverged_at.is_some();
+            let next =
+                MirrorPartition { diverged_at: None, is_doubted, missed_offsets: 0, is_stale: false, ..stored.clone() };
             (next != *stored).then(|| partition_record(log, MirrorPartition { revision: next.revision + 1, ..next }))
         };
         logs(topic).filter_map(forget).collect()

@@ -207,7 +207,7 @@ impl Copier {
 
     /// Returns the state to commit after a divergence at `offset`.
     pub fn diverged(&mut self, stored: &MirrorPartition, offset: Offset) -> MirrorPartition {
-        self.propose(MirrorPartition { diverged_at: Some(offset), ..stored.clone() })
+        self.propose(MirrorPartition { diverged_at: Some(offset), is_doubted: false, ..stored.clone() })
     }
 
     /// A fetch has failed with OFFSET_OUT_OF_RANGE.
@@ -228,9 +228,9 @@ impl Copier {
     }
 
     /// Returns the offset before which the mirror deletes its records, after a fetch has reported `source_start`.
-    pub fn deletion(log: LocalLog, source_start: Offset) -> Option<Offset> {
+    pub fn deletion(stored: &MirrorPartition, log: LocalLog, source_start: Offset) -> Option<Offset> {
         let offset = source_start.min(log.high_watermark);
-        (offset > log.start_offset && upheld(Rule::LogStartFollowsTheSource)).then_some(offset)
+        (offset > log.start_offset && !stored.is_doubted && upheld(Rule::LogStartFollowsTheSource)).then_some(offset)
     }
 
     /// Decides on a response. `tombstones_ms` is `delete.retention.ms` of a compacted topic.
@@ -246,13 +246,20 @@ impl Copier {
             self.source_start = 0;
             return Plan::Append(Vec::new());
         }
+        if stored.is_doubted && (log.start_offset + 1..=fetched.log_start_offset).contains(&log.end_offset) {
+            // The copy may be the last one of its records, and would delete them all.
+            self.checked_epoch = None;
+            return Plan::Commit(
+                self.propose(MirrorPartition { diverged_at: Some(log.start_offset), ..stored.clone() }),
+            );
+        }
         self.forget_times_ahead(now_ms);
         self.note_source_end(log, fetched);
         let layout = match Layout::of(self.leader_epoch, log.end_offset, fetched) {
             Ok(layout) => layout,
             Err(offset) => return Plan::Impossible(offset),
         };
-        let mut next = stored.as_of(now_ms);
+        let mut next = MirrorPartition { is_doubted: false, ..stored.as_of(now_ms) };
         if fetched.offset > log.end_offset.max(stored.missed_until) && upheld(Rule::MissedOffsetsAreReported) {
             // The records that were gone before the first fetch are no loss.
             let missed = fetched.offset - log.end_offset.max(stored.missed_until);

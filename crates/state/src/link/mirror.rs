@@ -121,6 +121,9 @@ pub struct MirrorPartition {
     pub marks: Vec<Mark>,
     /// The source has other records than the copy from this offset on, or earlier. The copy stands still.
     pub diverged_at: Option<Offset>,
+    /// The source was restored, or had diverged, and has not shown since that it continues the copy. It cannot once it has
+    /// deleted all copied offsets: it then gives its log start as the end of each old epoch.
+    pub is_doubted: bool,
     /// The offsets that the source deleted before they were copied, since the last `link resume`.
     pub missed_offsets: i64,
     /// The end of the last run of such offsets.
@@ -217,6 +220,7 @@ impl Links {
             diverged_at: None,
             missed_offsets: 0,
             missed_until: 0,
+            is_doubted: false,
             is_stale: false,
             complete_ms: 0,
             earlier_reached_ms: None,

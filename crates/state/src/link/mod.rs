@@ -17,6 +17,7 @@ mod command;
 mod configs;
 mod copier;
 mod groups;
+mod held_acls;
 mod identity;
 mod mirror;
 mod promotion;

@@ -5,13 +5,15 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::ORIGIN_CONFIG;
-use super::authority::{moved_from, shared_with};
-use super::configs::config_record;
-use super::mirror::{LinkRecord, Links, Mark, Mirror, MirrorPartition, Source};
+use super::access::with_prefix;
+use super::authority::{held_against, moved_from, shared_with};
+use super::configs::{config_record, is_read_only};
+use super::mirror::{LinkRecord, Links, Mark, Mirror, MirrorPartition, Phase, Source};
 use super::topics::{Finding, SourceCluster, SourceTopic, make_mirror};
+use super::{MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG, held_acls};
 use crate::backup::{LINEAGE_CONFIG, Lineage, RESTORE_CONFIG};
 use crate::ids::{LogId, TopicId};
+use crate::metadata::configs::ConfigMap;
 use crate::metadata::elect::Edit;
 use crate::metadata::record::Record;
 use crate::metadata::{Controller, Decision, Image, MetadataError, Topic};
@@ -19,6 +21,23 @@ use crate::rule::{Rule, upheld};
 use crate::table::Tables;
 
 impl Image {
+    /// Returns a note for each topic that was promoted here, and whose restored source accepts producers too.
+    pub fn reopened_sources(&self, link: &str, source: &SourceCluster) -> Vec<String> {
+        let is_open = |configs: &ConfigMap| !is_read_only(configs) && !configs.contains_key(MIRROR_CONFIG);
+        let restored = source.topics.iter().filter(|topic| is_open(&topic.own) && Lineage::of(&topic.own).is_some());
+        let ids = BTreeSet::from_iter(restored.map(|topic| topic.id));
+        let promoted = self.links().mirrors().filter(|(_, mirror)| {
+            mirror.phase == Phase::Promoted && mirror.source.link == link && ids.contains(&mirror.source.topic_id)
+        });
+        let topics = promoted.filter_map(|(id, _)| self.topic_by_id(id)).filter(|topic| is_open(&topic.configs));
+        let note = |name: &str| {
+            format!(
+                "topic {name} was promoted here, and its restored source accepts records too; set {READ_ONLY_CONFIG}=true there"
+            )
+        };
+        topics.map(|topic| note(&topic.name)).collect()
+    }
+
     /// Returns the records of links and tables that a backup keeps. A table without a commit has nothing to lose.
     pub fn saved_records(&self) -> Vec<Record> {
         let mut records = Vec::new();
@@ -98,6 +117,7 @@ impl Controller {
     pub(super) fn follow_restored_sources(
         &self,
         link: &str,
+        prefix: &str,
         source: &SourceCluster,
     ) -> Decision<BTreeMap<String, Finding>> {
         let (image, mut records, mut lost_clusters) = (self.image(), Vec::new(), BTreeSet::new());
@@ -137,6 +157,16 @@ impl Controller {
                 waiting.extend((!mirror.phase.is_open()).then(|| (String::from(&*topic.name), Finding::Refused(why))));
                 continue;
             }
+            if let Some(why) = &source.acls_missing
+                && *cluster_id != source.cluster_id
+                && !mirror.phase.is_open()
+            {
+                let why = format!(
+                    "the ACLs of the restored source have to be compared first, unless the link has skip = [\"acls\"]: {why}"
+                );
+                waiting.insert(String::from(&*topic.name), Finding::Refused(why));
+                continue;
+            }
             let source = Source { cluster_id: source.cluster_id.clone(), topic_id: *new_id, ..mirror.source.clone() };
             lost_clusters.extend((*cluster_id != source.cluster_id).then_some(cluster_id.as_str()));
             if topic.configs.contains_key(ORIGIN_CONFIG) {
@@ -160,10 +190,11 @@ impl Controller {
                 let is_unrestored = lineage.last_epoch(0).is_some() && lineage.last_epoch(*index as usize).is_none();
                 let diverged_at = stored.diverged_at.or((has_copied && is_unrestored).then_some(0));
                 let is_stale = stored.is_stale || (has_copied && lacks_records);
-                let revision = stored.revision + 1;
+                let (revision, is_doubted) =
+                    (stored.revision + 1, !mirror.phase.is_open() && !stored.marks.is_empty() && diverged_at.is_none());
                 records.push(partition_record(
                     log,
-                    MirrorPartition { revision, marks, diverged_at, is_stale, ..stored.clone() },
+                    MirrorPartition { revision, marks, diverged_at, is_doubted, is_stale, ..stored.clone() },
                 ));
                 if !mirror.phase.is_open() {
                     // This ends the copies that know the old source.
@@ -171,13 +202,21 @@ impl Controller {
                 }
             }
         }
-        lost_clusters.into_iter().for_each(|lost| records.extend(self.change_owner(lost, &source.cluster_id)));
+        for lost in &lost_clusters {
+            records.extend(self.change_owner(lost, &source.cluster_id));
+        }
+        if let Some(acls) = source.acls.as_ref().filter(|_| !lost_clusters.is_empty()) {
+            let wanted = acls.iter().map(|acl| with_prefix(acl, prefix)).filter(|acl| acl.validate().is_ok()).collect();
+            let owners = Vec::from_iter(lost_clusters.into_iter().chain([source.cluster_id.as_str()]));
+            records.extend(held_acls::hold(image, &source.cluster_id, &owners, &wanted));
+        }
         Decision { records, reply: waiting }
     }
 
     /// Returns the records that make the ACLs and quotas of the `lost` cluster those of its `successor`.
     fn change_owner(&self, lost: &str, successor: &str) -> Vec<Record> {
-        let [old, new] = [lost, successor].map(|id| [String::from(id), moved_from(id), shared_with(id)]);
+        let [old, new] =
+            [lost, successor].map(|id| [String::from(id), moved_from(id), shared_with(id), held_against(id)]);
         let next = |owner: &str| old.iter().position(|known| known == owner).map(|index| new[index].clone());
         let links = self.image().links();
         let acls = links

@@ -11,6 +11,7 @@ use super::identity::derived_id;
 use super::mirror::{LinkRecord, Mirror, Phase, Source};
 use super::selection::Selection;
 use super::{LEVEL, MIRROR_CONFIG, ORIGIN_CONFIG};
+use crate::access::acl::Acl;
 use crate::backup::RESTORE_CONFIG;
 use crate::ids::{Offset, TimestampMs, TopicId};
 use crate::metadata::configs::ConfigMap;
@@ -38,6 +39,10 @@ pub struct SourceCluster {
     pub denied: BTreeSet<String>,
     /// Those of [`Controller::mirrors_to_compare`] whose source may be another topic by now.
     pub doubts: BTreeMap<TopicId, Doubt>,
+    /// Read after the topics; `None` if the link copies none.
+    pub acls: Option<Vec<Acl>>,
+    /// The reason why they could not be read.
+    pub acls_missing: Option<String>,
 }
 
 /// The reason why a source topic without an id may not be the copied one.
@@ -134,7 +139,7 @@ impl Controller {
             return Decision { records: Vec::new(), reply: findings };
         }
         // New mirrors wait for the next round, which copies the ACLs of the restored source first.
-        let Decision { records, reply: waiting } = self.follow_restored_sources(link, source);
+        let Decision { records, reply: waiting } = self.follow_restored_sources(link, &selection.prefix, source);
         if !records.is_empty() {
             return Decision { records, reply: findings };
         }

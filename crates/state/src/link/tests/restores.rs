@@ -87,6 +87,46 @@ fn a_mirror_follows_its_restored_source_only_up_to_the_restored_end() {
 }
 
 #[test]
+fn a_mirror_keeps_the_records_that_its_doubted_source_can_no_longer_compare() {
+    let log = LogId { topic: MIRROR, partition: 0 };
+    let with = |diverged_at| {
+        let marks = vec![Mark { leader_epoch: 0, start_offset: 0, source_epoch: 0, has_batches: true }];
+        let partition = Some(MirrorPartition { marks, diverged_at, ..MirrorPartition::default() });
+        let mut west = with_mirror();
+        west.apply(&Record::Link(LinkRecord::Partition { log, partition }));
+        west
+    };
+    let (mut restored, mut resumed, sound) = (with(None), with(Some(5)), with(None));
+    let mut east = restoring("new east", &Lineage::new("east", SOURCE));
+    open(&mut east);
+    sync_with(&mut restored, &east);
+    command(&mut resumed, Command::Resume);
+    let outcome = |west: &Controller, local: LocalLog, log_start_offset: i64| {
+        let fetched = Fetched {
+            offset: log_start_offset.max(8),
+            source_epoch: 1,
+            requested_ms: 1,
+            log_start_offset,
+            high_watermark: 11,
+            batches: &[],
+            expiry: None,
+        };
+        let plan = Copier::new(1).on_fetched(west.image().links().partition(log), local, fetched, None, 1);
+        let Plan::Commit(next) = plan else { panic!("the first fetch stores its time") };
+        (next.diverged_at.is_some(), Copier::deletion(&next, local, log_start_offset))
+    };
+    for west in [&restored, &resumed] {
+        assert_eq!(Copier::deletion(west.image().links().partition(log), log_until(8), 7), None);
+        assert_eq!(
+            [7, 8, 10].map(|start| outcome(west, log_until(8), start)),
+            [(false, Some(7)), (true, None), (true, None)]
+        );
+        assert_eq!(outcome(west, LocalLog { start_offset: 8, ..log_until(8) }, 8), (false, None));
+    }
+    assert_eq!(outcome(&sound, log_until(8), 8), (false, Some(8)));
+}
+
+#[test]
 fn a_mirror_that_was_ever_compacted_is_stale_after_a_restore_without_compaction() {
     let is_stale = |policies: &[&str]| {
         let (mut west, mut east) = (with_mirror(), restoring("new east", &Lineage::new("east", SOURCE)));
@@ -141,6 +181,64 @@ fn copied_acls_pass_only_to_a_cluster_that_continues_all_mirrors() {
     apply(&mut west, &records);
     sync_with(&mut west, &east);
     assert_eq!((owner(&west).as_str(), follows(&west)), ("new east", true));
+}
+
+#[test]
+fn a_restored_source_widens_no_access_until_an_operator_agrees() {
+    let acl = |user: &str, permission| Acl {
+        principal: alloc::format!("User:{user}"),
+        resource_type: ResourceType::Topic,
+        pattern_type: PatternType::Literal,
+        name: "t".into(),
+        host: "*".into(),
+        operation: Operation::Read,
+        permission,
+    };
+    let [kept, revoked, granted] = ["kept", "revoked", "granted"].map(|user| acl(user, Permission::Allow));
+    let denial = acl("denied", Permission::Deny);
+    let round = |west: &mut Controller, cluster_id, acls: &[&Acl]| {
+        let acls = Some(acls.iter().copied().cloned().collect());
+        let decision = west.sync_access("east", "", &SourceAccess { cluster_id, acls, ..SourceAccess::default() });
+        apply(west, &decision.records);
+        (decision.reply.len(), [&kept, &revoked, &granted, &denial].map(|acl| west.image().acls().contains(acl)))
+    };
+    let (mut west, mut east) = (with_mirror(), restoring("new east", &Lineage::new("east", SOURCE)));
+    round(&mut west, "east", &[&kept, &denial]);
+    open(&mut east);
+    let own = ConfigMap::clone(&east.image().topic("t").unwrap().configs);
+    let topics = vec![SourceTopic { name: "t".into(), id: RESTORED, partitions: 2, own, ..SourceTopic::default() }];
+    let source = SourceCluster { cluster_id: "new east".into(), topics, ..SourceCluster::default() };
+    let follow = |source| west.sync_topics("east", &selection("*", ""), &source, &mut || MIRROR, (0, 1));
+    let waits = follow(SourceCluster { acls_missing: Some("denied".into()), ..source.clone() });
+    assert!(waits.records.is_empty() && matches!(waits.reply["t"], Finding::Refused(_)));
+    let source = SourceCluster { acls: Some(vec![kept.clone(), revoked.clone()]), ..source };
+    let followed = |mut west: Controller| {
+        let records = west.sync_topics("east", &selection("*", ""), &source, &mut || MIRROR, (0, 1)).records;
+        apply(&mut west, &records);
+        west
+    };
+    let mut removed_here = west.clone();
+    removed_here.apply(&Record::RemoveAcl(kept.clone()));
+    assert_eq!(round(&mut followed(removed_here), "new east", &[&kept]), (2, [false, false, false, true]));
+    let mut failed_over = west.clone();
+    command(&mut failed_over, Command::Failover);
+    round(&mut failed_over, "east", &[&kept, &denial]);
+    let mut failed_over = followed(failed_over);
+    assert_eq!(round(&mut failed_over, "new east", &[&kept, &revoked]), (0, [true, false, false, true]));
+    let owners = [&revoked, &denial].map(|acl| failed_over.image().links().acls.get(acl).map(|owner| &**owner));
+    assert_eq!(owners, [Some("held:new east"), None]);
+
+    let mut west = followed(west);
+    for _ in 0..2 {
+        assert_eq!(round(&mut west, "new east", &[&kept, &revoked, &granted]), (2, [true, false, true, true]));
+    }
+
+    let mut agreeing = west.clone();
+    apply(&mut agreeing, &[Record::Acl(revoked.clone()), Record::RemoveAcl(denial.clone())]);
+    assert_eq!(round(&mut agreeing, "new east", &[&revoked]), (0, [false, true, false, false]));
+    assert_eq!(round(&mut agreeing, "new east", &[]), (0, [false; 4]));
+    assert_eq!(round(&mut west, "new east", &[&denial]), (0, [false, false, false, true]));
+    assert_eq!(round(&mut west, "new east", &[&revoked]), (0, [false, true, false, false]));
 }
 
 #[test]
