@@ -230,7 +230,8 @@ impl Copier {
     /// Returns the offset before which the mirror deletes its records, after a fetch has reported `source_start`.
     pub fn deletion(stored: &MirrorPartition, log: LocalLog, source_start: Offset) -> Option<Offset> {
         let offset = source_start.min(log.high_watermark);
-        (offset > log.start_offset && !stored.is_doubted && upheld(Rule::LogStartFollowsTheSource)).then_some(offset)
+        let is_sound = !stored.is_doubted && stored.diverged_at.is_none();
+        (offset > log.start_offset && is_sound && upheld(Rule::LogStartFollowsTheSource)).then_some(offset)
     }
 
     /// Decides on a response. `tombstones_ms` is `delete.retention.ms` of a compacted topic.

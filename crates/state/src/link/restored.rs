@@ -182,7 +182,10 @@ impl Controller {
                 let stored = image.links().partition(log);
                 // The copy continues only if it ends within the restored records.
                 let mark = |source_epoch| Mark { leader_epoch: -1, start_offset: 0, source_epoch, has_batches: false };
+                // That shows nothing if it may differ from the saved topic. Without a mark, it stays diverged after `link resume`.
+                let may_differ = !mirror.phase.is_open() && (stored.is_doubted || stored.diverged_at.is_some());
                 let marks = match upheld(Rule::MirrorsCheckTheRestoredEnd) {
+                    true if may_differ => Vec::new(),
                     true => lineage.last_epoch(*index as usize).map(mark).into_iter().collect(),
                     false => stored.marks.clone(),
                 };

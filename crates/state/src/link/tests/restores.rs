@@ -124,6 +124,14 @@ fn a_mirror_keeps_the_records_that_its_doubted_source_can_no_longer_compare() {
         assert_eq!(outcome(west, LocalLog { start_offset: 8, ..log_until(8) }, 8), (false, None));
     }
     assert_eq!(outcome(&sound, log_until(8), 8), (false, Some(8)));
+    assert_eq!(Copier::deletion(with(Some(5)).image().links().partition(log), log_until(8), 8), None);
+
+    // The restored end says nothing about a copy that may differ from the saved topic.
+    for mut west in [resumed, with(Some(5))] {
+        sync_with(&mut west, &east);
+        command(&mut west, Command::Resume);
+        assert_eq!(Copier::new(1).step(west.image().links().partition(log), log_until(8), 1), Step::Diverged(0));
+    }
 }
 
 #[test]
