@@ -131,6 +131,12 @@ impl PartitionCopy {
         self.stored(image).last_mark(log.end_offset, log.last_epoch).is_some_and(|mark| mark.source_epoch < 0)
     }
 
+    /// Returns whether the source may have gaps where the copy has records. Those of compaction would look the same.
+    pub(crate) fn may_have_dropped_records(&self, image: &Image) -> bool {
+        let was_compacted = image.links().mirror(self.partition.id.topic).is_some_and(|mirror| mirror.was_compacted);
+        self.stored(image).is_doubted && !was_compacted && !self.partition.settings().compact
+    }
+
     /// Returns the report of a divergence, if the answer shows one.
     pub(crate) fn on_epoch_end(&self, image: &Image, asked: Asked, end: Option<EpochEnd>) -> Option<Report> {
         let offset = self.copier.borrow_mut().on_epoch_end(self.stored(image), self.log(), asked.source_epoch, end)?;

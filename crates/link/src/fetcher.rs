@@ -209,6 +209,16 @@ impl Fetcher {
                 let end = EpochEnd { epoch: question.epoch, end_offset: i64::MAX };
                 answer = divergence.map(|offset| offset.is_none().then_some(end));
             }
+            let reaches_copy = matches!(answer, Ok(Some(end)) if end.end_offset >= copy.partition.log.log_end_offset());
+            if reaches_copy && copy.may_have_dropped_records(&self.link.image()) {
+                let verdict = identity::find_dropped(&self.link, copy).await;
+                if !matches!(verdict, Ok(None)) {
+                    if copy.expects(&self.link.image(), *asked) {
+                        reports.extend(self.on_verdict(copy, verdict));
+                    }
+                    continue;
+                }
+            }
             let image = self.link.image();
             match answer {
                 Ok(end) if copy.expects(&image, *asked) => reports.extend(copy.on_epoch_end(&image, *asked, end)),

@@ -23,7 +23,7 @@ use futures_util::future::join_all;
 
 use crate::copy::PartitionCopy;
 use crate::link::Link;
-use crate::replacement::{PARALLEL_COMPARISONS, compare_partition, compare_topic};
+use crate::replacement::{self, PARALLEL_COMPARISONS, compare_partition, compare_topic};
 
 const METADATA_WITH_IDS: Versions = Versions::new(10, 12);
 const PIPELINED_FETCHES: usize = 64;
@@ -100,6 +100,12 @@ pub(crate) async fn compare(link: &Link, copies: &[&PartitionCopy]) -> Vec<Verdi
     verdicts
 }
 
+/// Looks for a record of a copy that its source has dropped.
+pub(crate) async fn find_dropped(link: &Link, copy: &PartitionCopy) -> Verdict {
+    check_committed(copy)?;
+    replacement::find_dropped(link, copy.partition.id).await
+}
+
 /// Returns the records of an answer.
 pub(crate) fn records(answer: &PartitionData) -> &[u8] {
     answer.records.as_deref().unwrap_or_default()
@@ -143,11 +149,18 @@ async fn find_last_batches(node: &mut NodeClient, answered: &[Answered<'_>]) -> 
 }
 
 async fn compare_own(link: &Link, copy: &PartitionCopy) -> Result<Likeness, OperationError> {
-    match copy.partition.log.log_end_offset() {
-        0 => Ok(Likeness::Unknown),
-        end if copy.partition.high_watermark() < end => {
-            Err(OperationError::NotYet("the copy is compared with its source when it is committed here".to_owned()))
-        }
-        _ => compare_partition(link, copy.partition.id).await,
+    if copy.partition.log.log_end_offset() == 0 {
+        return Ok(Likeness::Unknown);
     }
+    check_committed(copy)?;
+    compare_partition(link, copy.partition.id).await
+}
+
+fn check_committed(copy: &PartitionCopy) -> Result<(), OperationError> {
+    if copy.partition.high_watermark() < copy.partition.log.log_end_offset() {
+        return Err(OperationError::NotYet(
+            "the copy is compared with its source when it is committed here".to_owned(),
+        ));
+    }
+    Ok(())
 }

@@ -1,11 +1,12 @@
-//! Tells by their records whether the source has replaced the topics of mirrors that have no topic id (ADR 0070).
+//! Tells by their records whether the source has replaced the topics of mirrors that have no topic id (ADR 0070), or has
+//! dropped records in a restore.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use chronik_operations::OperationError;
 use chronik_operations::samples::{self, Likeness, Log};
-use chronik_state::ids::{LogId, TopicId};
+use chronik_state::ids::{LogId, Offset, TopicId};
 use chronik_state::link::Doubt;
 use futures_util::{StreamExt, stream};
 
@@ -51,11 +52,26 @@ pub(crate) async fn compare_topic(
 
 /// Compares the committed records of a mirror partition with those of its source.
 pub(crate) async fn compare_partition(link: &Link, log: LogId) -> Result<Likeness, OperationError> {
+    with_logs(link, log, async |ours, theirs| Box::pin(samples::compare(ours, theirs)).await).await
+}
+
+/// Returns the offset of a record that the source has dropped. A restore drops the transactions that were open at its point, and
+/// the mirror may have copied one after its commit.
+pub(crate) async fn find_dropped(link: &Link, log: LogId) -> Result<Option<Offset>, OperationError> {
+    with_logs(link, log, async |ours, theirs| Box::pin(samples::find_dropped(ours, theirs)).await).await
+}
+
+/// Calls `read` with a mirror partition and its source.
+async fn with_logs<T>(
+    link: &Link,
+    log: LogId,
+    read: impl AsyncFnOnce(Log<'_>, Log<'_>) -> Result<T, OperationError>,
+) -> Result<T, OperationError> {
     let (image, partition) = (link.image(), log.partition);
     let found = image.topic_by_id(log.topic).zip(image.links().mirror(log.topic));
     let (topic, mirror) = found.ok_or_else(|| OperationError::NotYet("the mirror was deleted".to_owned()))?;
     let local = link.local.cluster().await?.with_total_timeout(TIMEOUT);
     let source = link.source.cluster().await?.with_total_timeout(TIMEOUT);
     let ours = Log { cluster: &local, topic: &topic.name, partition };
-    Box::pin(samples::compare(ours, Log { cluster: &source, topic: &mirror.source.topic, partition })).await
+    read(ours, Log { cluster: &source, topic: &mirror.source.topic, partition }).await
 }

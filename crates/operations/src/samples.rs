@@ -85,6 +85,31 @@ pub async fn compare(copy: Log<'_>, source: Log<'_>) -> Result<Likeness, Operati
     Ok(foreign.map_or(Likeness::Unknown, Likeness::Differs))
 }
 
+/// Returns an offset near the end of a copy at which only the copy has a record. The source must reach that end, and not be
+/// compacted.
+pub async fn find_dropped(copy: Log<'_>, source: Log<'_>) -> Result<Option<i64>, OperationError> {
+    let end = copy.offset(OffsetQuery::LATEST).await?;
+    let start = copy.offset(OffsetQuery::EARLIEST).await?.max(source.offset(OffsetQuery::EARLIEST).await?);
+    let mut until = end;
+    for distance in [1, 2, 3].map(|power| DISTANCE.pow(power)) {
+        let from = end.saturating_sub(distance).max(start);
+        let mut next = from;
+        for _ in 0..SAMPLES_PER_DISTANCE {
+            if next >= until {
+                break;
+            }
+            let (ours, theirs) = (copy.sample(next..until).await?, source.sample(next..until).await?);
+            let is_dropped = |offset: &&i64| theirs.offsets.contains(*offset) && !theirs.records.contains_key(*offset);
+            if let Some(offset) = ours.records.keys().find(is_dropped) {
+                return Ok(Some(*offset));
+            }
+            next = ours.offsets.end.min(theirs.offsets.end);
+        }
+        until = from;
+    }
+    Ok(None)
+}
+
 /// Returns a fetch without a session, whose response has at least the batch at `fetch_offset`.
 pub fn request(topic: &str, partition: i32, fetch_offset: i64, max_bytes: i32) -> FetchRequest {
     let partitions = vec![message!(FetchPartition { partition, fetch_offset, partition_max_bytes: max_bytes })];

@@ -3,7 +3,7 @@
 import time
 
 from confluent_kafka.admin import NewPartitions
-from harness import commands, tables
+from harness import commands, tables, transactions
 from harness.backups import Backups, destroy
 from harness.commands import REFUSED
 from harness.compaction import COMPACT, compact, purge_tombstones
@@ -404,3 +404,49 @@ def a_restore_names_a_promoted_topic_that_was_closed_again(cx):
     lose(west)
     west.start()
     assert "closed to producers" in backups.run("restore", "orders", "--backup", saved).error
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_mirror_stops_if_it_has_a_transaction_that_the_restore_of_its_source_drops(cx):
+    east, west = linked(cx)
+    backups, names = Backups(east, Directory(east)), ("late", "whole", "unrestored")
+    for topic in names:
+        east.write(east.topic(name=topic), "plain")
+    producers = {name: transactions.producer(east, name) for name in ("first", "second", "earlier")}
+    transactions.begin(producers["earlier"], "whole", "committed")
+    producers["earlier"].commit_transaction(60)
+    transactions.begin(producers["first"], "late", "open at the point")
+    east.write("late", *["behind it"] * 300)
+    backups("create")
+    transactions.begin(producers["second"], "late", "holds the mirror at the restored end")
+    producers["first"].commit_transaction(60)
+    eventually(lambda: len(west.values("late")) == 302 and len(west.values("whole")) == 2, "the link has copied the transactions")
+    wait_until_equal(east, west, "unrestored")
+    lose(east)
+    east.start()
+    backups("restore", "late", "whole")
+    east.write("whole", "later")
+    wait_until_equal(east, west, "whole")
+    eventually(lambda: "DIVERGED" in west.link("status", "late", code=None).out, "the mirror stops")
+    assert "open at the point" in west.values("late")
+    west.link("resync", "late", "--yes")
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_backup_does_not_hide_what_its_mirrors_lack(cx):
+    east, west = Site(cx, "east"), Site(cx, "west")
+    journal = journaled(west.link_to(east))
+    start(east, west)
+    for topic in "paused", "overtaken", "sound":
+        east.write(east.topic(name=topic), "first")
+        wait_until_equal(east, west, topic)
+    west.link("pause", "paused", "overtaken")
+    east.write("overtaken", "missed", "last")
+    delete_before(east, "overtaken", 2)
+    west.link("resume", "overtaken")
+    west.wait_for_state("overtaken", "OVERTAKEN")
+    journal.wait()
+    assert "part of a transaction" in journal.backups("verify")["reason"]
+    said = " ".join(journal.backups.run("restore", "--prefix", "copy.", "--dry-run", code=None).error.split())
+    assert "topic `copy.paused`: the mirror was PAUSED" in said and "topic `copy.overtaken`: the mirror was OVERTAKEN" in said, said

@@ -27,6 +27,7 @@ mod missing_offsets;
 mod moved;
 mod newer;
 mod omitted;
+mod opened_mirrors;
 mod others;
 mod pins;
 mod plan;

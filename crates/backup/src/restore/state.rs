@@ -13,6 +13,7 @@ use chronik_tier::backup::{Contents, Manifest, StateRecord, Topic};
 use chronik_units::text::{harmless, listed};
 
 use super::earlier::has_records;
+use super::opened_mirrors;
 use crate::catalogue::inexact_mirrors;
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
@@ -41,10 +42,7 @@ pub(super) async fn plan(
         summary.inexact.get_or_insert(reason);
     }
     let is_opened = |topic: &&Topic| renamed.contains(&topic.id) || !options.restores(Part::Links);
-    if let Some(reason) = inexact_mirrors(contents.topics.iter().filter(is_opened)) {
-        observer
-            .remark(&format!("warning: {reason}. The restore makes an ordinary topic of it, which no link completes"));
-    }
+    opened_mirrors::warn(&Vec::from_iter(contents.topics.iter().filter(is_opened)), &contents.state.records, observer);
     let mirrors = contents.state.records.iter().filter(|record| record.kind == SavedRecord::MIRROR);
     let (mirrors, mut kept, mut closed) =
         (BTreeSet::from_iter(mirrors.map(|record| &record.topic)), BTreeSet::new(), Vec::new());

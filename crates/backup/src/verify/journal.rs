@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::backup::journal::Head;
 use chronik_state::backup::reach::Shortfall;
+use chronik_state::link::MIRROR_CONFIG;
 use chronik_tier::backup::journal::{Journal, StoredEntry};
 use chronik_tier::backup::{BackupError, Repository, Summary};
 use chronik_units::text::harmless;
@@ -11,7 +12,7 @@ use chronik_units::time::{now_ms, rfc3339};
 use futures_util::{StreamExt, stream};
 
 use crate::budget::Budget;
-use crate::catalogue::{summary_of_point, unfinished_topic};
+use crate::catalogue::{inexact_mirrors, summary_of_point, unfinished_topic};
 use crate::chain::{Chain, check_link, is_damage};
 use crate::error::Error;
 use crate::progress::{Observer, Progress};
@@ -47,6 +48,9 @@ struct Verification<'a> {
     backups: BTreeMap<String, Option<Summary>>,
     /// Whether each chunk is intact, by its key. Backups share chunks.
     chunks: BTreeMap<String, bool>,
+    /// An entry so far has a mirror.
+    has_mirror: bool,
+    last_good_number: u64,
 }
 
 /// Returns none if the store has no journal.
@@ -57,8 +61,9 @@ pub async fn run(repository: &Repository, dry_run: bool, observer: &dyn Observer
         return Ok(None);
     }
     warn_of_silence(&last, observer);
-    let (verdict, backups, chunks) = Default::default();
-    let mut verification = Verification { repository, chain, progress, dry_run, verdict, backups, chunks };
+    let (verdict, backups, chunks, has_mirror, last_good_number) = Default::default();
+    let mut verification =
+        Verification { repository, chain, progress, dry_run, verdict, backups, chunks, has_mirror, last_good_number };
     let work = async {
         for id in repository.ids().await? {
             verification.check_backup(&id).await?;
@@ -79,6 +84,16 @@ pub async fn run(repository: &Repository, dry_run: bool, observer: &dyn Observer
         for line in point.lacks.extract_if(.., |line| unfinished_topic(line).is_some()) {
             observer.remark(&harmless(&format!("warning: the last good point lacks {line}")));
         }
+    }
+    if let Some(point) = verification.verdict.last_good.as_mut().filter(|_| verification.has_mirror)
+        && point.inexact.is_none()
+    {
+        point.inexact = match Box::pin(chain.try_snapshot(verification.last_good_number)).await? {
+            Some(snapshot) => inexact_mirrors(&snapshot.into_contents().topics),
+            None => {
+                Some("the journal has mirrors, whose links may have copied only a part of a transaction".to_owned())
+            }
+        };
     }
     let head = &last.entry.head;
     let is_far = Shortfall::of(head.last_change_ms(), head.exact_ms, last.entry.interval_ms) == Shortfall::Long;
@@ -173,6 +188,8 @@ impl Verification<'_> {
                 }
                 read => read?,
             };
+            let mut topics = stored.entry.definitions.iter().flat_map(|contents| &contents.topics);
+            self.has_mirror |= topics.any(|topic| topic.link_configs.contains_key(MIRROR_CONFIG));
             let head = &stored.entry.head;
             if head.adoption_number == number && head.base_id.is_some() && head.base_number == missing_number {
                 freed.get_or_insert_with(|| head.clone());
@@ -183,6 +200,7 @@ impl Verification<'_> {
                     None => _ = unlisted.insert((head.base_number, id.clone())),
                     Some(Some(base)) if is_whole && head.choose(false) == Some(number) => {
                         self.verdict.last_good = Some(summary_of_point(base.clone(), &stored.entry));
+                        self.last_good_number = number;
                     }
                     Some(_) => {}
                 }

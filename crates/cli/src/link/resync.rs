@@ -48,7 +48,11 @@ fn objection(status: &LinksStatus, mirror: &MirrorStatus) -> Option<String> {
     let has_successor = topic.successor.is_some();
     // The findings of the partitions concern the old source, which a successor replaces.
     let of_partitions = topic.partitions.iter().filter(|_| !has_successor).filter_map(|each| each.trouble.as_ref());
-    let troubles = link.and_then(|link| link.trouble.as_ref()).into_iter().chain(&topic.trouble).chain(of_partitions);
+    // Other mirrors may come from a cluster that this one's source continues only in part.
+    let is_reached = link.is_some_and(|link| link.source_cluster_id == topic.source.cluster_id);
+    let of_link =
+        link.and_then(|link| link.trouble.as_ref()).filter(|it| !is_reached || it.cause() != Cause::OtherCluster);
+    let troubles = of_link.into_iter().chain(&topic.trouble).chain(of_partitions);
     let objects = |trouble: &&Trouble| match trouble.cause() {
         Cause::SourceGone | Cause::OtherCluster => !has_successor,
         Cause::Unknown
