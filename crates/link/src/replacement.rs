@@ -16,6 +16,8 @@ use crate::observation::printable;
 pub(crate) const PARALLEL_COMPARISONS: usize = 8;
 /// The time for one request of a comparison. The other partitions of the connection or the round wait meanwhile.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// The same for a search that is made once, and that the mirror has to pass: it is that of a fetch.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the mirrors that must not take the configs or group offsets that were read before this call.
 pub(crate) async fn doubts(link: &Link, mirrors: Vec<TopicId>) -> BTreeMap<TopicId, Doubt> {
@@ -52,26 +54,27 @@ pub(crate) async fn compare_topic(
 
 /// Compares the committed records of a mirror partition with those of its source.
 pub(crate) async fn compare_partition(link: &Link, log: LogId) -> Result<Likeness, OperationError> {
-    with_logs(link, log, async |ours, theirs| Box::pin(samples::compare(ours, theirs)).await).await
+    with_logs(link, log, TIMEOUT, async |ours, theirs| Box::pin(samples::compare(ours, theirs)).await).await
 }
 
 /// Returns the offset of a record that the source has dropped. A restore drops the transactions that were open at its point, and
 /// the mirror may have copied one after its commit.
 pub(crate) async fn find_dropped(link: &Link, log: LogId) -> Result<Option<Offset>, OperationError> {
-    with_logs(link, log, async |ours, theirs| Box::pin(samples::find_dropped(ours, theirs)).await).await
+    with_logs(link, log, SEARCH_TIMEOUT, async |ours, theirs| Box::pin(samples::find_dropped(ours, theirs)).await).await
 }
 
 /// Calls `read` with a mirror partition and its source.
 async fn with_logs<T>(
     link: &Link,
     log: LogId,
+    timeout: Duration,
     read: impl AsyncFnOnce(Log<'_>, Log<'_>) -> Result<T, OperationError>,
 ) -> Result<T, OperationError> {
     let (image, partition) = (link.image(), log.partition);
     let found = image.topic_by_id(log.topic).zip(image.links().mirror(log.topic));
     let (topic, mirror) = found.ok_or_else(|| OperationError::NotYet("the mirror was deleted".to_owned()))?;
-    let local = link.local.cluster().await?.with_total_timeout(TIMEOUT);
-    let source = link.source.cluster().await?.with_total_timeout(TIMEOUT);
+    let local = link.local.cluster().await?.with_total_timeout(timeout);
+    let source = link.source.cluster().await?.with_total_timeout(timeout);
     let ours = Log { cluster: &local, topic: &topic.name, partition };
     read(ours, Log { cluster: &source, topic: &mirror.source.topic, partition }).await
 }

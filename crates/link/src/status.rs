@@ -191,6 +191,8 @@ impl Links {
                     ..state.source.clone()
                 });
             }
+            // A divergence must not hide from `link resync` that it could not copy again. The partitions report it too.
+            state.trouble.take_if(|_| finding == Some(&Finding::Denied));
             state.trouble = state.trouble.take().into_iter().chain(finding.map(trouble_of)).min_by_key(Trouble::cause);
             let closed_ms = progress.closed_ms.lock().get(&(topic.id, mirror.since_ms)).map(|ms| steady_ms() - ms);
             let overdue = closed_ms.filter(|ms| *ms > CLOSED_MS_MAX).map(|ms| {

@@ -51,6 +51,8 @@ struct Digest {
     hash: u64,
     /// It is no tombstone and belongs to no transaction, so a copy keeps it until its key gets another record.
     is_lasting: bool,
+    /// It may be a marker or aborted, and then has a gap in a mirror.
+    is_transactional: bool,
 }
 
 /// Compares the committed records of a copy with its source, as near to the end of the copy as both have records.
@@ -86,7 +88,7 @@ pub async fn compare(copy: Log<'_>, source: Log<'_>) -> Result<Likeness, Operati
 }
 
 /// Returns an offset near the end of a copy at which only the copy has a record. The source must reach that end, and not be
-/// compacted.
+/// compacted. A link stores the records of transactions as plain ones; the others are from before a reversal.
 pub async fn find_dropped(copy: Log<'_>, source: Log<'_>) -> Result<Option<i64>, OperationError> {
     let end = copy.offset(OffsetQuery::LATEST).await?;
     let start = copy.offset(OffsetQuery::EARLIEST).await?.max(source.offset(OffsetQuery::EARLIEST).await?);
@@ -99,9 +101,8 @@ pub async fn find_dropped(copy: Log<'_>, source: Log<'_>) -> Result<Option<i64>,
                 break;
             }
             let (ours, theirs) = (copy.sample(next..until).await?, source.sample(next..until).await?);
-            let is_dropped = |offset: &&i64| theirs.offsets.contains(*offset) && !theirs.records.contains_key(*offset);
-            if let Some(offset) = ours.records.keys().find(is_dropped) {
-                return Ok(Some(*offset));
+            if let Some(offset) = theirs.first_lacked(&ours, |digest| !digest.is_transactional) {
+                return Ok(Some(offset));
             }
             next = ours.offsets.end.min(theirs.offsets.end);
         }
@@ -207,8 +208,9 @@ impl Sample {
                 }
                 let mut hasher = DefaultHasher::new();
                 record.hash(&mut hasher);
-                let is_lasting = record.value.is_some() && !batch.is_transactional();
-                sample.records.insert(record.offset, Digest { hash: hasher.finish(), is_lasting });
+                let is_transactional = batch.is_transactional();
+                let is_lasting = record.value.is_some() && !is_transactional;
+                sample.records.insert(record.offset, Digest { hash: hasher.finish(), is_lasting, is_transactional });
             }
         }
         Ok(sample)
@@ -228,8 +230,12 @@ impl Sample {
 
     /// Returns the offset of the first lasting record of `other` that this log lacks.
     fn first_missing(&self, other: &Sample) -> Option<i64> {
-        let mut lasting = other.records.iter().filter(|(_, digest)| digest.is_lasting).map(|(offset, _)| *offset);
-        lasting.find(|offset| self.offsets.contains(offset) && !self.records.contains_key(offset))
+        self.first_lacked(other, |digest| digest.is_lasting)
+    }
+
+    fn first_lacked(&self, other: &Sample, counts: fn(&Digest) -> bool) -> Option<i64> {
+        let mut counted = other.records.iter().filter(|(_, digest)| counts(digest)).map(|(offset, _)| *offset);
+        counted.find(|offset| self.offsets.contains(offset) && !self.records.contains_key(offset))
     }
 }
 

@@ -450,3 +450,44 @@ def a_backup_does_not_hide_what_its_mirrors_lack(cx):
     assert "part of a transaction" in journal.backups("verify")["reason"]
     said = " ".join(journal.backups.run("restore", "--prefix", "copy.", "--dry-run", code=None).error.split())
     assert "topic `copy.paused`: the mirror was PAUSED" in said and "topic `copy.overtaken`: the mirror was OVERTAKEN" in said, said
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def the_markers_of_a_reversed_mirror_are_no_dropped_records(cx):
+    east, west = linked(cx, both_ways=True)
+    backups, producer = Backups(west, Directory(west)), transactions.producer(east)
+    transactions.begin(producer, east.topic(name="orders"), "committed")
+    producer.commit_transaction(60)
+    wait_until_equal(east, west, "orders")
+    west.link("promote", "orders")
+    east.wait_for_state("orders", "REVERSIBLE")
+    east.link("reverse", "orders", "--yes", "--config", east.directory / "chronik.toml")
+    west.write("orders", "moved")
+    eventually(lambda: east.values("orders") == ["committed", "moved"], "the former source follows")
+    backups("create")
+    lose(west)
+    west.start()
+    backups("restore")
+    west.write("orders", "later")
+    eventually(lambda: east.values("orders") == ["committed", "moved", "later"], east.status)
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_diverged_mirror_is_not_replaced_while_its_source_denies_it(cx):
+    east, west = secured_sites(cx, "east", "west")
+    backups = Backups(east, Directory(east))
+    link_with_login(west, east)
+    start(east, west)
+    admit_link(east)
+    east.write(east.topic(name="orders"), "saved")
+    backups("create")
+    east.write("orders", "lost")
+    wait_until_equal(east, west, "orders")
+    lose(east)
+    east.start()
+    backups("restore")
+    west.wait_for_state("orders", "DIVERGED")
+    commands.run(east, "acl", "add", "--user", "link", "--operation", "Describe", "--topic", "orders", "--deny")
+    eventually(lambda: west.link("resync", "orders", "--dry-run", code=None).code == REFUSED, "the command is refused")
