@@ -131,10 +131,15 @@ impl PartitionCopy {
         self.stored(image).last_mark(log.end_offset, log.last_epoch).is_some_and(|mark| mark.source_epoch < 0)
     }
 
-    /// Returns whether the source may have gaps where the copy has records. Those of compaction would look the same.
-    pub(crate) fn may_have_dropped_records(&self, image: &Image) -> bool {
+    /// See [`MirrorPartition::is_doubted`].
+    pub(crate) fn is_doubted(&self, image: &Image) -> bool {
+        self.stored(image).is_doubted
+    }
+
+    /// Returns whether compaction may have left gaps at the source where the copy has records.
+    pub(crate) fn may_be_compacted(&self, image: &Image) -> bool {
         let was_compacted = image.links().mirror(self.partition.id.topic).is_some_and(|mirror| mirror.was_compacted);
-        self.stored(image).is_doubted && !was_compacted && !self.partition.settings().compact
+        was_compacted || self.partition.settings().compact
     }
 
     /// Returns the report of a divergence, if the answer shows one.

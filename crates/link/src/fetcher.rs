@@ -210,7 +210,7 @@ impl Fetcher {
                 answer = divergence.map(|offset| offset.is_none().then_some(end));
             }
             let reaches_copy = matches!(answer, Ok(Some(end)) if end.end_offset >= copy.partition.log.log_end_offset());
-            if reaches_copy && copy.may_have_dropped_records(&self.link.image()) {
+            if reaches_copy && copy.is_doubted(&self.link.image()) {
                 let verdict = identity::find_dropped(&self.link, copy).await;
                 if !matches!(verdict, Ok(None)) {
                     if copy.expects(&self.link.image(), *asked) {

@@ -23,6 +23,7 @@ use futures_util::future::join_all;
 
 use crate::copy::PartitionCopy;
 use crate::link::Link;
+use crate::observation::printable;
 use crate::replacement::{self, PARALLEL_COMPARISONS, compare_partition, compare_topic};
 
 const METADATA_WITH_IDS: Versions = Versions::new(10, 12);
@@ -102,6 +103,16 @@ pub(crate) async fn compare(link: &Link, copies: &[&PartitionCopy]) -> Vec<Verdi
 
 /// Looks for a record of a copy that its source has dropped.
 pub(crate) async fn find_dropped(link: &Link, copy: &PartitionCopy) -> Verdict {
+    if copy.may_be_compacted(&link.image()) {
+        tracing::warn!(
+            link = link.config().name,
+            topic = printable(&copy.source.topic),
+            partition = copy.partition.id.partition,
+            "the compacted mirror may have a transaction that its source has dropped, as in a restore, and the link cannot \
+             tell. Compare them with `chronik-server link verify`"
+        );
+        return Ok(None);
+    }
     check_committed(copy)?;
     replacement::find_dropped(link, copy.partition.id).await
 }

@@ -11,6 +11,7 @@ from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines
 from harness.link_logins import admit_link, link_with_login, secured_sites
 from harness.links import POLICY_VIOLATION, Site, linked, start, wait_for_round, wait_until_equal
+from harness.node_log import wait_for_log
 from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.store import Directory
@@ -495,3 +496,19 @@ def a_diverged_mirror_is_not_replaced_while_its_source_denies_it(cx):
     eventually(lambda: "DENIED" in west.link("resync", "orders", "--dry-run", code=None).error, "the command names the denial")
     west.link("resync", "orders", "--yes", code=REFUSED)
     equal(west.values("orders"), ["saved", "lost"])
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_compacted_mirror_says_that_it_cannot_look_for_a_dropped_transaction(cx):
+    east, west = linked(cx)
+    backups = Backups(east, Directory(east))
+    east.write(east.topic(name="changelog", configs={"cleanup.policy": "compact"}), ("key", "value"))
+    wait_until_equal(east, west, "changelog")
+    backups("create")
+    lose(east)
+    east.start()
+    backups("restore")
+    wait_for_log(west.broker, "the compacted mirror may have a transaction")
+    east.write("changelog", ("other", "value"))
+    wait_until_equal(east, west, "changelog")

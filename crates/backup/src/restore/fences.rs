@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::link::{MIRROR_CONFIG, READ_ONLY_CONFIG};
+use chronik_state::metadata::configs::is_true;
 use chronik_tier::backup::{Manifest, Repository, Topic};
 use chronik_units::text::harmless;
 
@@ -89,6 +90,5 @@ impl OpenTopics<'_> {
 }
 
 fn is_closed(topic: &Topic) -> bool {
-    let read_only = topic.link_configs.get(READ_ONLY_CONFIG);
-    topic.link_configs.contains_key(MIRROR_CONFIG) || read_only.is_some_and(|it| it.trim().eq_ignore_ascii_case("true"))
+    topic.link_configs.contains_key(MIRROR_CONFIG) || is_true(&topic.link_configs, READ_ONLY_CONFIG)
 }
