@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use chronik_operations::patterns::{Patterns, is_pattern};
 use chronik_state::link::MIRROR_CONFIG;
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
-use chronik_tier::backup::journal::{Entry, Journal};
+use chronik_tier::backup::journal::{Entry, Journal, Snapshot};
 use chronik_tier::backup::{BackupError, Manifest, Repository, Summary, Topic};
 use chronik_units::text::listed;
 use chronik_units::time::rfc3339;
@@ -161,9 +161,21 @@ pub fn inexact_mirrors<'a>(topics: impl IntoIterator<Item = &'a Topic>) -> Optio
     let has_records = |topic: &Topic| topic.partitions.iter().any(|saved| saved.start_offset < saved.end_offset);
     let mirrors =
         topics.into_iter().filter(|topic| topic.link_configs.contains_key(MIRROR_CONFIG) && has_records(topic));
-    let names = Vec::from_iter(mirrors.map(|topic| topic.name.as_str()));
-    (!names.is_empty())
-        .then(|| format!("the link of {} may have copied only a part of a transaction", listed("mirror", &names)))
+    inexact_reason(&Vec::from_iter(mirrors.map(|topic| topic.name.as_str())))
+}
+
+/// The same for the last point of a journal.
+pub(crate) fn inexact_mirrors_in(snapshot: &Snapshot) -> Option<String> {
+    let has_records = |topic: &&Topic| {
+        snapshot.logs.get(&topic.id).is_some_and(|logs| logs.iter().any(|log| log.start_offset < log.end_offset))
+    };
+    let mirrors = snapshot.definitions.topics.iter().filter(|topic| topic.link_configs.contains_key(MIRROR_CONFIG));
+    inexact_reason(&Vec::from_iter(mirrors.filter(has_records).map(|topic| topic.name.as_str())))
+}
+
+fn inexact_reason(mirrors: &[&str]) -> Option<String> {
+    (!mirrors.is_empty())
+        .then(|| format!("the link of {} may have copied only a part of a transaction", listed("mirror", mirrors)))
 }
 
 /// `which` completes "has no backup".

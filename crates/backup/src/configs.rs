@@ -7,7 +7,7 @@ use chronik_client::messages::incremental_alter_configs_request::{AlterConfigsRe
 use chronik_client::messages::{IncrementalAlterConfigsRequest, ListConfigResourcesRequest};
 use chronik_client::{ApiKey, Cluster, ErrorCode, Metadata, To, Topics, Versions, message};
 use chronik_state::backup::deletion::DELETING_CONFIG;
-use chronik_state::backup::{LINEAGE_CONFIG, Lineage};
+use chronik_state::backup::{LINEAGE_CONFIG, Lineage, OPEN_TRANSACTIONS_CONFIG, OpenTransactions};
 use chronik_state::link::{
     INHERITED_CONFIGS, MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG, id_or_derived, modernize_configs,
 };
@@ -53,6 +53,7 @@ pub(super) struct Described {
     pub(super) saved: Configs,
     /// Of a restored topic.
     pub(super) lineage: Option<Lineage>,
+    pub(super) open_transactions: OpenTransactions,
 }
 
 impl Described {
@@ -95,9 +96,10 @@ pub(super) async fn describe(cluster: &Cluster, resource_type: i8, names: &[&str
         let is_foreign = !described.is_of_chronik();
         let configs::Described { mut own, mut effective } = described;
         modernize_configs(&mut own, &mut effective);
-        let lineage = Lineage::of(&own);
+        let (lineage, open_transactions) = (Lineage::of(&own), OpenTransactions::of(&own));
         // The next restore sets its own.
         own.remove(LINEAGE_CONFIG);
+        own.remove(OPEN_TRANSACTIONS_CONFIG);
         own.remove(DELETING_CONFIG);
         let link_configs = [MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG]
             .iter()
@@ -106,7 +108,7 @@ pub(super) async fn describe(cluster: &Cluster, resource_type: i8, names: &[&str
         effective.retain(|name, _| INHERITED_CONFIGS.contains(&name.as_str()));
         let mut saved = effective.clone();
         saved.retain(|name, _| is_foreign || RETENTION.contains(&name.as_str()));
-        Ok::<_, Error>(Described { own, link_configs, effective, saved, lineage })
+        Ok::<_, Error>(Described { own, link_configs, effective, saved, lineage, open_transactions })
     };
     configs::describe(cluster, resource_type, names).await?.into_iter().map(kept).collect()
 }

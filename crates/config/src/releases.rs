@@ -20,6 +20,7 @@ const RELEASES: &[(&str, i16)] = &[
     ("0.17", 13),
     ("0.18", 13),
     ("0.19", 13),
+    ("0.20", 13),
     (THIS_VERSION, LevelRange::OURS.max),
 ];
 
@@ -64,6 +65,7 @@ mod tests {
         assert_eq!(level_of("0.17"), Ok(13));
         assert_eq!(level_of("0.18"), Ok(13));
         assert_eq!(level_of("0.19"), Ok(13));
+        assert_eq!(level_of("0.20"), Ok(13));
     }
 
     #[test]

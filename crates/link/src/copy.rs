@@ -136,6 +136,11 @@ impl PartitionCopy {
         self.stored(image).is_doubted
     }
 
+    /// Returns whether the copy has taken nothing from its source since it has followed that to a restored topic.
+    pub(crate) fn has_only_saved_records(&self, image: &Image) -> bool {
+        self.stored(image).marks.iter().all(|mark| !mark.has_batches)
+    }
+
     /// Returns whether compaction may have left gaps at the source where the copy has records.
     pub(crate) fn may_be_compacted(&self, image: &Image) -> bool {
         let was_compacted = image.links().mirror(self.partition.id.topic).is_some_and(|mirror| mirror.was_compacted);

@@ -14,6 +14,7 @@ use chronik_client::records::entries;
 use chronik_operations::OperationError;
 use chronik_operations::old_kafka::{FETCH_BEFORE_KAFKA_4, FETCH_BY_NAME};
 use chronik_operations::samples::{self, Likeness};
+use chronik_state::backup::DroppedRecords;
 use chronik_state::ids::{Offset, TopicId};
 use chronik_wire::messages::MetadataRequest;
 use chronik_wire::messages::fetch_response::PartitionData;
@@ -23,7 +24,6 @@ use futures_util::future::join_all;
 
 use crate::copy::PartitionCopy;
 use crate::link::Link;
-use crate::observation::printable;
 use crate::replacement::{self, PARALLEL_COMPARISONS, compare_partition, compare_topic};
 
 const METADATA_WITH_IDS: Versions = Versions::new(10, 12);
@@ -103,18 +103,24 @@ pub(crate) async fn compare(link: &Link, copies: &[&PartitionCopy]) -> Vec<Verdi
 
 /// Looks for a record of a copy that its source has dropped.
 pub(crate) async fn find_dropped(link: &Link, copy: &PartitionCopy) -> Verdict {
-    if copy.may_be_compacted(&link.image()) {
-        tracing::warn!(
-            link = link.config().name,
-            topic = printable(&copy.source.topic),
-            partition = copy.partition.id.partition,
-            "the compacted mirror may have a transaction that its source has dropped, as in a restore, and the link cannot \
-             tell. Compare them with `chronik-server link verify`"
-        );
-        return Ok(None);
+    let (log, may_be_compacted) = (copy.partition.id, copy.may_be_compacted(&link.image()));
+    let noted = match copy.has_only_saved_records(&link.image()) {
+        true => replacement::open_transactions(link, &copy.source).await?,
+        false => None,
+    };
+    match DroppedRecords::of(
+        noted.as_ref(),
+        log.partition as usize,
+        copy.partition.log.log_end_offset(),
+        may_be_compacted,
+    ) {
+        DroppedRecords::None => Ok(None),
+        DroppedRecords::AssumedFrom(offset) => Ok(Some(offset)),
+        DroppedRecords::CompareFrom(offset) => {
+            check_committed(copy)?;
+            replacement::find_dropped(link, log, offset).await
+        }
     }
-    check_committed(copy)?;
-    replacement::find_dropped(link, copy.partition.id).await
 }
 
 /// Returns the records of an answer.

@@ -87,26 +87,17 @@ pub async fn compare(copy: Log<'_>, source: Log<'_>) -> Result<Likeness, Operati
     Ok(foreign.map_or(Likeness::Unknown, Likeness::Differs))
 }
 
-/// Returns an offset near the end of a copy at which only the copy has a record. The source must reach that end, and not be
-/// compacted. A link stores the records of transactions as plain ones; the others are from before a reversal.
-pub async fn find_dropped(copy: Log<'_>, source: Log<'_>) -> Result<Option<i64>, OperationError> {
+/// Returns the first offset from `from` on at which only the copy has a record. The source must reach the end of the copy, and not
+/// be compacted. A link stores the records of transactions as plain ones; the others are from before a reversal.
+pub async fn find_dropped(copy: Log<'_>, source: Log<'_>, from: i64) -> Result<Option<i64>, OperationError> {
     let end = copy.offset(OffsetQuery::LATEST).await?;
-    let start = copy.offset(OffsetQuery::EARLIEST).await?.max(source.offset(OffsetQuery::EARLIEST).await?);
-    let mut until = end;
-    for distance in [1, 2, 3].map(|power| DISTANCE.pow(power)) {
-        let from = end.saturating_sub(distance).max(start);
-        let mut next = from;
-        for _ in 0..SAMPLES_PER_DISTANCE {
-            if next >= until {
-                break;
-            }
-            let (ours, theirs) = (copy.sample(next..until).await?, source.sample(next..until).await?);
-            if let Some(offset) = theirs.first_lacked(&ours, |digest| !digest.is_transactional) {
-                return Ok(Some(offset));
-            }
-            next = ours.offsets.end.min(theirs.offsets.end);
+    let mut next = from.max(copy.offset(OffsetQuery::EARLIEST).await?).max(source.offset(OffsetQuery::EARLIEST).await?);
+    while next < end {
+        let (ours, theirs) = (copy.sample(next..end).await?, source.sample(next..end).await?);
+        if let Some(offset) = theirs.first_lacked(&ours, |digest| !digest.is_transactional) {
+            return Ok(Some(offset));
         }
-        until = from;
+        next = ours.offsets.end.min(theirs.offsets.end);
     }
     Ok(None)
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_sim::random::Random;
+use chronik_state::backup::OpenTransactions;
 use chronik_state::ids::{Offset, TopicId};
 use chronik_state::rule::{Rule, without};
 use chronik_state::table::{
@@ -56,8 +57,7 @@ impl World {
     }
 
     fn restore(&mut self, topic_id: TopicId, saved_id: TopicId, end: usize) -> Result<(), &'static str> {
-        let (record, restore) =
-            (self.delete(), Restore { topic_id, saved_id, starts: vec![0], ends: vec![end as Offset] });
+        let (record, restore) = (self.delete(), restore(topic_id, saved_id, 0, end as Offset));
         self.logs.insert(topic_id, self.logs[&saved_id][..end].to_vec());
         if !self.progress.may_follow(topic_id, saved_id, &record.head) {
             self.create(topic_id);
@@ -81,6 +81,10 @@ impl World {
         self.move_to(self.offset().min(end));
         Ok(())
     }
+}
+
+fn restore(topic_id: TopicId, saved_id: TopicId, start: Offset, end: Offset) -> Restore {
+    Restore { topic_id, saved_id, starts: vec![start], ends: vec![end], open_transactions: OpenTransactions::default() }
 }
 
 /// Without a note, a resuming table has accepted all causes.
@@ -120,8 +124,7 @@ fn stops_after_late_start(start: Offset) -> bool {
     world.produce(5);
     world.progress.pass_to_start(0, 3);
     world.move_to(5);
-    let restore =
-        Restore { topic_id: TopicId([1; 16]), saved_id: world.progress.topic_id, starts: vec![start], ends: vec![5] };
+    let restore = restore(TopicId([1; 16]), world.progress.topic_id, start, 5);
     world.progress.clone().follow(&restore, &world.delete()).is_err()
 }
 
@@ -137,14 +140,35 @@ fn a_restore_that_undoes_a_compaction_stops_an_append_table() {
         world.produce(5);
         world.progress.pass_compacted(0, 4);
         world.move_to(5);
-        let restore =
-            Restore { topic_id: TopicId([1; 16]), saved_id: world.progress.topic_id, starts: vec![0], ends: vec![5] };
+        let restore = restore(TopicId([1; 16]), world.progress.topic_id, 0, 5);
         if !is_compacted {
             world.progress.undo_compaction();
         }
         world.progress.clone().follow(&restore, &world.delete()).is_err()
     };
     assert_eq!([false, true].map(stops), [true, false]);
+}
+
+#[test]
+fn a_table_stops_only_if_it_may_have_read_a_dropped_transaction() {
+    let dropping = |number: u8| {
+        let mut dropping = restore(TopicId([number; 16]), TopicId::default(), 0, 5);
+        dropping.open_transactions.insert(0, 2);
+        dropping
+    };
+    let mut world = World::default();
+    world.produce(5);
+    let stops = [5, 3, 2].map(|offset| {
+        world.move_to(offset);
+        world.progress.clone().follow(&dropping(1), &world.delete()).is_err()
+    });
+    assert_eq!(stops, [true, true, false]);
+
+    world.restore(TopicId([1; 16]), TopicId::default(), 5).unwrap();
+    world.move_to(5);
+    assert!(world.progress.clone().follow(&dropping(2), &world.delete()).is_err(), "the first restore had the records");
+    world.progress.pass_hole();
+    assert!(world.progress.clone().follow(&dropping(2), &world.delete()).is_ok());
 }
 
 #[test]

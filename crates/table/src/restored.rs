@@ -1,7 +1,7 @@
 //! Moves a loaded table to the topic that was restored from one of its own (ADR 0083).
 
 use chronik_client::OffsetQuery;
-use chronik_state::backup::Lineage;
+use chronik_state::backup::{Lineage, OpenTransactions};
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::Topic;
 use chronik_state::table::{Found, Phase, Progress, Reason, Restore, Stop, Table};
@@ -82,5 +82,6 @@ async fn restore_of(context: &Context, topic: &Topic, lineage: &Lineage) -> Resu
         starts.push(start.map_err(|reason| Trouble::Wait(unreadable(index, &reason)))?);
         ends.push(source.epoch_start(topic, index, epoch.saturating_add(1)).await.map_err(Trouble::Wait)?);
     }
-    Ok(Restore { topic_id: topic.id, saved_id: lineage.topic_id, starts, ends })
+    let open_transactions = OpenTransactions::of(&topic.configs);
+    Ok(Restore { topic_id: topic.id, saved_id: lineage.topic_id, starts, ends, open_transactions })
 }

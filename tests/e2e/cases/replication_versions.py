@@ -28,7 +28,13 @@ def version_0_13_replicates_with_this_one_across_the_levels(cx):
     upgrade_and_go_back(cx, released.V0_13, old_level=11)
 
 
-def upgrade_and_go_back(cx, commit, old_level):
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=600)
+def version_0_20_replicates_with_this_one_across_the_levels(cx):
+    upgrade_and_go_back(cx, released.V0_20, old_level=13, old_lanes=1)
+
+
+def upgrade_and_go_back(cx, commit, old_level, old_lanes=2):
     cluster, old, new = ElasticCluster(cx), released.program(commit), os.environ["E2E_SERVER"]
     for node in cluster.nodes:
         node.binary = old
@@ -62,7 +68,7 @@ def upgrade_and_go_back(cx, commit, old_level):
     cluster[2].kill()
     cluster[2].start()
     replicates("after a crash")
-    change_level(old_level, lanes=2)
+    change_level(old_level, old_lanes)
     install(old)
     sent, stored = flow.finish(), read_all(cx, flow.topic, PARTITIONS)
     verdict(checker.check(flow.acked, stored, sent=sent) + order(stored))

@@ -1,5 +1,7 @@
 """Fences, mirrors and tables come back with their cluster, and go on with a restored source."""
 
+import signal
+import subprocess
 import time
 
 from confluent_kafka.admin import NewPartitions
@@ -11,7 +13,6 @@ from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines
 from harness.link_logins import admit_link, link_with_login, secured_sites
 from harness.links import POLICY_VIOLATION, Site, linked, start, wait_for_round, wait_until_equal
-from harness.node_log import wait_for_log
 from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.store import Directory
@@ -407,32 +408,6 @@ def a_restore_names_a_promoted_topic_that_was_closed_again(cx):
     assert "closed to producers" in backups.run("restore", "orders", "--backup", saved).error
 
 
-@case(fresh=True, only_chronik=True, timeout_s=300)
-def a_mirror_stops_if_it_has_a_transaction_that_the_restore_of_its_source_drops(cx):
-    east, west = linked(cx)
-    backups, names = Backups(east, Directory(east)), ("late", "whole", "unrestored")
-    for topic in names:
-        east.write(east.topic(name=topic), "plain")
-    producers = {name: transactions.producer(east, name) for name in ("first", "second", "earlier")}
-    transactions.begin(producers["earlier"], "whole", "committed")
-    producers["earlier"].commit_transaction(60)
-    transactions.begin(producers["first"], "late", "open at the point")
-    east.write("late", *["behind it"] * 300)
-    backups("create")
-    transactions.begin(producers["second"], "late", "holds the mirror at the restored end")
-    producers["first"].commit_transaction(60)
-    eventually(lambda: len(west.values("late")) == 302 and len(west.values("whole")) == 2, "the link has copied the transactions")
-    wait_until_equal(east, west, "unrestored")
-    lose(east)
-    east.start()
-    backups("restore", "late", "whole")
-    east.write("whole", "later")
-    wait_until_equal(east, west, "whole")
-    eventually(lambda: "DIVERGED" in west.link("status", "late", code=None).out, "the mirror stops")
-    assert "open at the point" in west.values("late")
-    west.link("resync", "late", "--yes")
-
-
 @breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def a_backup_does_not_hide_what_its_mirrors_lack(cx):
@@ -500,15 +475,36 @@ def a_diverged_mirror_is_not_replaced_while_its_source_denies_it(cx):
 
 @breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
-def a_compacted_mirror_says_that_it_cannot_look_for_a_dropped_transaction(cx):
-    east, west = linked(cx)
+def a_diverged_mirror_gets_no_right_that_its_source_restores_later(cx):
+    east, west = secured_sites(cx, "east", "west")
     backups = Backups(east, Directory(east))
-    east.write(east.topic(name="changelog", configs={"cleanup.policy": "compact"}), ("key", "value"))
-    wait_until_equal(east, west, "changelog")
+    link_with_login(west, east)
+    start(east, west)
+    admit_link(east)
+    east.write(east.topic(name="orders"), "saved")
     backups("create")
+    east.write("orders", "only in the mirror")
+    wait_until_equal(east, west, "orders")
     lose(east)
     east.start()
     backups("restore")
-    wait_for_log(west.broker, "the compacted mirror may have a transaction")
-    east.write("changelog", ("other", "value"))
-    wait_until_equal(east, west, "changelog")
+    west.wait_for_state("orders", "DIVERGED")
+    commands.run(east, "acl", "add", "--user", "leaver", "--operation", "Read", "--topic", "orders")
+    eventually(lambda: "leaver" in west.link("status", code=None).out, "the link names the right")
+    assert "leaver" not in commands.run(west, "acl", "list", "-o", "json").out
+    west.link("resync", "orders", "--yes")
+    eventually(lambda: "leaver" in commands.run(west, "acl", "list", "-o", "json").out, "the right is copied")
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def the_last_point_of_the_follow_command_is_not_exact_with_a_mirror(cx):
+    east, west = linked(cx)
+    backups = Backups(west, Directory(west))
+    east.write(east.topic(name="orders"), "copied")
+    wait_until_equal(east, west, "orders")
+    follow = backups.start("follow", "-b", west.bootstrap, stdout=subprocess.PIPE, text=True)
+    eventually(lambda: backups.run("verify", code=None).code == commands.DONE, "the journal has a point", 90)
+    follow.send_signal(signal.SIGINT)
+    said, _ = follow.communicate(timeout=90)
+    assert "part of a transaction" in said, said

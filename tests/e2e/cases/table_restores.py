@@ -7,7 +7,7 @@ from harness import commands, tables, transactions
 from harness.backups import Backups, destroy
 from harness.compaction import compact
 from harness.context import equal, eventually
-from harness.journal import produce_lines
+from harness.journal import Journal, produce_lines
 from harness.registry import breadth, case
 from harness.store import Directory
 from harness.table_readers import Readers
@@ -321,3 +321,30 @@ def a_restore_hides_no_compaction_from_an_append_table_that_was_off(cx):
     saved.replace(saved.save())
     commands.run(cx, "topic", "set", saved.topic, "chronik.table=append")
     saved.check([0, 3], missed=2)
+
+
+@breadth
+@table_case
+def a_recovery_reports_the_lost_tables_whose_history_has_left_older_rows(cx):
+    journal = Journal(cx, Directory(cx), restore_if_empty=True)
+    node = journal.owner
+    # Without `[tier]`, the tables lie in the data directory.
+    node.tables["backup"]["url"] = node.tables.pop("tier")["url"]
+    journal.start()
+    for name in "recreated", "off", "compacted", "plain":
+        tables.send(cx, cx.topic(name=name, configs=TABLE), [("key", value) for value in "abc"])
+        tables.until(node, name, rows=3)
+    commands.run(cx, "topic", "delete", "recreated", "off", "--yes")
+    cx.topic(name="off")
+    produce_lines(cx, cx.topic(name="recreated", configs=TABLE), *"defg")
+    tables.until(node, "recreated", state="stopped")
+    tables.resume(node, "recreated")
+    tables.until(node, "recreated", rows=7)
+    for policy in "compact", "delete":
+        commands.run(cx, "topic", "set", "compacted", f"cleanup.policy={policy}")
+    journal.wait()
+    destroy(cx, [node])
+    journal.start()
+    tables.until(node, "plain", state="running", rows=3)
+    for name in "recreated", "off", "compacted":
+        eventually(lambda name=name: name in commands.run(cx, "cluster", "status", code=None).out, f"the status names {name}")

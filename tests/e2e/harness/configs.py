@@ -8,11 +8,12 @@ from harness.messages import call
 DELETE = 1
 SET = 0
 BROKER = 4
+RESTORE_NOTES = ("chronik.restore.origin", "chronik.restore.open.transactions")
 
 
 def config_values(cx, kind, name):
     [described] = cx.admin().describe_configs([ConfigResource(kind, name)]).values()
-    return {key: entry.value for key, entry in described.result(30).items() if key != "chronik.restore.origin"}
+    return {key: entry.value for key, entry in described.result(30).items() if key not in RESTORE_NOTES}
 
 
 def try_change_broker(node, configs, broker="1"):

@@ -5,7 +5,7 @@ from harness.context import eventually
 from harness.messages import call
 
 FEATURE = "chronik.version"
-LEVEL = 13
+LEVEL = 14
 OLD_LEVEL = 5
 UPGRADE = 1
 SAFE_DOWNGRADE = 2

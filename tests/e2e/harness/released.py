@@ -11,7 +11,7 @@ from pathlib import Path
 from harness.registry import Skipped
 
 # The commits of the versions.
-V0_1, V0_7, V0_11, V0_13, V0_14 = "79f2a29", "7bfe228", "0948496", "7c21c17", "7f5c968"
+V0_1, V0_7, V0_11, V0_13, V0_14, V0_20 = "79f2a29", "7bfe228", "0948496", "7c21c17", "7f5c968", "b35ea7d"
 CHECKOUT = Path(__file__).resolve().parents[3]
 RECORDED = CHECKOUT / "tests" / "released"
 # Optional. Holds COMMIT/chronik-server.zst.

@@ -60,6 +60,8 @@ pub struct State {
     pub is_stopped: bool,
     /// The reason why its point is not exact, or cannot be restored yet.
     pub shortfall: Option<String>,
+    /// The reason why its mirrors may have a part of a transaction. That is no fault of the writer.
+    pub inexact_mirrors: Option<String>,
     /// The topics and groups that ACLs may hide from the writer, in words.
     pub lacks: Vec<String>,
     pub base_failure: Option<String>,

@@ -37,7 +37,7 @@ use super::fetch;
 use super::log_copy::LogCopy;
 use super::origin::{self, Restored};
 use super::parts::{Finished, Parts};
-use crate::catalogue::lacks_unfinished;
+use crate::catalogue::{inexact_mirrors_in, lacks_unfinished};
 use crate::dispute;
 use crate::error::Error;
 use crate::options::Part;
@@ -623,6 +623,7 @@ impl<'a> Rounds<'a> {
             state.is_settled = head.base_id.is_some() && (inexact.is_none() || is_best);
             state.shortfall = inexact.or_else(|| head.base_id.is_none().then(|| "its base is not complete".to_owned()));
             (state.failure, state.is_stopped) = (None, false);
+            state.inexact_mirrors = inexact_mirrors_in(&self.snapshot);
             state.lacks.clone_from(lacks);
             state.rounds_total += 1;
         });

@@ -37,8 +37,13 @@ pub(super) async fn warn_of_later(
     let mut topics =
         OpenTopics { unknown: open.map(|topic| (&*topic.id, &*topic.name)).collect(), closed_later: Vec::new() };
     // An earlier point is the way out of damage to the later ones.
-    _ = topics.look_in_journal(restored.summary.point_ms, repository).await;
-    _ = topics.look_in_backups(restored.summary.point_ms, repository).await;
+    let in_journal = topics.look_in_journal(restored.summary.point_ms, repository).await;
+    let in_backups = topics.look_in_backups(restored.summary.point_ms, repository).await;
+    if let Err(error) = in_journal.and(in_backups) {
+        observer.remark(&harmless(&format!(
+            "warning: the restore cannot tell whether topics were closed to producers after its point: {error}"
+        )));
+    }
     if let Some(names) = list("topic", &topics.closed_later) {
         observer.remark(&harmless(&format!(
             "warning: {names}: closed to producers after the restored point, as by a move to another cluster, and open again after \

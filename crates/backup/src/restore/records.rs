@@ -12,6 +12,7 @@ use chronik_tier::backup::{BackupError, Chunk, Partition, Replay, Repository, To
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::foreign_ids::ForeignIds;
+use super::open_transactions::Notes;
 use super::retention::{Ages, newest_batch_ms, oldest_batch_ms};
 use super::tail::Tail;
 use crate::budget::Budget;
@@ -38,6 +39,7 @@ struct Target<'a> {
     /// The leader at that time.
     first_leader: Option<i32>,
     foreign_ids: &'a ForeignIds,
+    notes: &'a Notes<'a>,
 }
 
 /// Returns when all records are committed. `created` has the order of `topics`.
@@ -51,7 +53,7 @@ pub(super) async fn restore(
     observer: &dyn Observer,
 ) -> Result<Ages, Error> {
     let ends = patiently(cluster, async || Ok(offsets(cluster, created, OffsetQuery::LATEST).await?)).await?;
-    let mut targets = Vec::new();
+    let (notes, mut targets) = (Notes::new(cluster), Vec::new());
     for (topic, created) in topics.iter().zip(created) {
         for (index, saved) in (0..).zip(&topic.partitions) {
             let first_offset = ends[&(topic.name.clone(), index)];
@@ -65,6 +67,7 @@ pub(super) async fn restore(
                 first_offset,
                 first_leader,
                 foreign_ids,
+                notes: &notes,
             });
         }
     }
@@ -76,10 +79,12 @@ pub(super) async fn restore(
         let (chain, filled) = (Chain::new(repository), fills.buffer_unordered(budget.parallel).try_collect().await);
         match (filled, tail.adoption_number) {
             (Err(Error::Repository(cause)), Some(number)) => Err(chain.broken(number, cause).await),
-            (filled, _) => parts::write(&chain, tail, filled?, budget, &progress).await,
+            (filled, _) => parts::write(&chain, tail, filled?, &notes, budget, &progress).await,
         }
     };
-    let ages = progress.during(observer, Box::pin(work)).await?;
+    let ages = progress.during(observer, Box::pin(work)).await;
+    notes.warn(observer).await;
+    let ages = ages?;
     patiently(cluster, async || {
         let ends = offsets(cluster, created, OffsetQuery::LATEST).await?;
         match targets.iter().find(|target| ends[&(target.topic.name.clone(), target.index)] != target.saved.end_offset)
@@ -95,7 +100,11 @@ pub(super) async fn restore(
     stream::iter(raised).buffer_unordered(budget.parallel).try_collect().await.map(|()| ages)
 }
 
-impl Target<'_> {
+impl<'a> Target<'a> {
+    fn open_transaction(&self, replay: &Replay) -> Option<(&'a Topic, i32, i64)> {
+        replay.first_open_offset().map(|offset| (self.topic, self.index, offset))
+    }
+
     fn name(&self) -> String {
         format!("{}-{}", self.topic.name, self.index)
     }
@@ -160,6 +169,7 @@ impl Target<'_> {
             let download = async { Ok(repository.read_chunk(&key, chunk).await?) };
             let (bytes, ()) = tokio::try_join!(download, self.produce(requests))?;
             requests = replay.requests(&bytes).map_err(|error| BackupError::damaged(&key, error))?;
+            Box::pin(self.notes.add(Vec::from_iter(self.open_transaction(&replay)))).await?;
             oldest_ms = oldest_ms.min(oldest_batch_ms(&bytes, self.saved));
             newest_ms = newest_ms.max(newest_batch_ms(&bytes, self.saved));
             progress.advance(chunk.size_bytes);

@@ -13,7 +13,7 @@ use chronik_tier::backup::{Contents, Manifest, StateRecord, Topic};
 use chronik_units::text::{harmless, listed};
 
 use super::earlier::has_records;
-use super::opened_mirrors;
+use super::{opened_mirrors, tables};
 use crate::catalogue::inexact_mirrors;
 use crate::error::Error;
 use crate::options::{Part, RestoreOptions};
@@ -92,7 +92,7 @@ pub(super) async fn plan(
     leave_out_present_tables(contents, &target, options, cluster, observer).await?;
     let metadata = patiently(cluster, async || Ok(cluster.metadata(Topics::None).await?)).await?;
     let is_own = metadata.cluster_id.as_ref() == Some(&summary.cluster_id);
-    choose_tables(contents, &target, (is_successor, is_own), options, observer)?;
+    tables::choose(contents, &target, (is_successor, is_own), options, observer)?;
     contents.state.records.retain(|_| target.can_restore);
     mark_mirrors(contents);
     Ok(())
@@ -236,54 +236,4 @@ async fn leave_out_present_tables(
         state.tables_url
     )));
     Ok(())
-}
-
-/// Two clusters must not write one table, so only a successor or the operator's word continues one. `is_own`: the backup is of this cluster.
-fn choose_tables(
-    Contents { topics, state, .. }: &mut Contents,
-    target: &SavedState,
-    (is_successor, is_own): (bool, bool),
-    options: &RestoreOptions,
-    observer: &dyn Observer,
-) -> Result<(), Error> {
-    let is_same_place = !state.tables_url.is_empty() && state.tables_url == target.tables_url;
-    let continues = target.can_restore && (is_successor || options.include.contains(&Part::Tables));
-    let topic_of = |name: &str| topics.iter().find(|topic| topic.name == name);
-    let is_written = |name: &str| topic_of(name).is_some_and(|topic| TableSettings::of(&topic.configs).is_some());
-    let has_older_rows = |name: &str| topic_of(name).is_none_or(lacks_rows);
-    // Without its files, the table waits for them or for `table rebuild`, and the status says so.
-    let may_return = |name: &str| is_written(name) || !state.tables_url.is_empty();
-    let is_restored = |name: &str| continues && (is_same_place || (may_return(name) && has_older_rows(name)));
-    let left_out =
-        state.records.extract_if(.., |record| record.kind == SavedRecord::TABLE && !is_restored(&record.topic));
-    let left_out = Vec::from_iter(left_out.map(|record| record.topic));
-    let (shorter, equal): (Vec<&str>, Vec<&str>) =
-        left_out.iter().map(String::as_str).partition(|name| has_older_rows(name));
-    // No backup shows the rows of an earlier topic of that name, or those that a past compaction has replaced.
-    let doubtful = if shorter.is_empty() && !is_own { &equal } else { &shorter };
-    if !doubtful.is_empty() && is_same_place && target.can_restore && options.automatic_number.is_none() {
-        let lacks = if shorter.is_empty() { "may lack" } else { "lacks" };
-        return Err(Error::NeedsChoice {
-            what: format!("{}: the backup {lacks} records of which the table has rows", listed("table", doubtful)),
-            fix: "if the old cluster is lost, continue its tables with --include tables\n\
-                  if it still runs, add --skip tables; new tables then begin with the restored records"
-                .to_owned(),
-        });
-    }
-    let place = if state.tables_url.is_empty() { "the data directory of the old node" } else { &state.tables_url };
-    for (names, kind, rows) in [(shorter, "warning", ", and lacks its older rows"), (equal, "note", "")] {
-        if !names.is_empty() {
-            let names = listed("table", &names);
-            observer.remark(&harmless(&format!(
-                "{kind}: {names}: not continued. A new table begins with the restored records{rows}. The old files are in {place}"
-            )));
-        }
-    }
-    Ok(())
-}
-
-/// Returns whether the table of a topic may have rows that a new one would lack.
-fn lacks_rows(topic: &Topic) -> bool {
-    let keeps_replaced = TableSettings::of(&topic.configs).is_none_or(|settings| !settings.mode.is_upsert());
-    topic.partitions.iter().any(|partition| partition.start_offset > 0) || (topic.is_compacted() && keeps_replaced)
 }

@@ -12,7 +12,7 @@ use chronik_units::time::{now_ms, rfc3339};
 use futures_util::{StreamExt, stream};
 
 use crate::budget::Budget;
-use crate::catalogue::{inexact_mirrors, summary_of_point, unfinished_topic};
+use crate::catalogue::{inexact_mirrors_in, summary_of_point, unfinished_topic};
 use crate::chain::{Chain, check_link, is_damage};
 use crate::error::Error;
 use crate::progress::{Observer, Progress};
@@ -89,7 +89,7 @@ pub async fn run(repository: &Repository, dry_run: bool, observer: &dyn Observer
         && point.inexact.is_none()
     {
         point.inexact = match Box::pin(chain.try_snapshot(verification.last_good_number)).await? {
-            Some(snapshot) => inexact_mirrors(&snapshot.into_contents().topics),
+            Some(snapshot) => inexact_mirrors_in(&snapshot),
             None => {
                 Some("the journal has mirrors, whose links may have copied only a part of a transaction".to_owned())
             }

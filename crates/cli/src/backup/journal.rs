@@ -78,11 +78,11 @@ pub(super) async fn follow(
         reason = monitor.stopped() => failed(reason, "choose another --store, or run: chronik-server backup take-over"),
         flushed = last_point => match flushed {
             Ok(()) => {
-                let State { shortfall, lacks, damage, .. } = monitor.state();
+                let State { shortfall, inexact_mirrors, lacks, damage, .. } = monitor.state();
                 if let Some(damage) = damage {
                     return failed(format!("the last point cannot be restored: {damage}"), "repeat the command, which makes a new base");
                 }
-                Ok(Report::new("stopped").with_exactness(shortfall).with_lacks(lacks).conclude(arguments.common.output.output))
+                Ok(Report::new("stopped").with_exactness(shortfall.or(inexact_mirrors)).with_lacks(lacks).conclude(arguments.common.output.output))
             }
             Err((reason, fix)) => failed(format!("the last point is not stored: {reason}"), fix),
         },

@@ -32,6 +32,9 @@ pub(super) struct Table {
     was_off: bool,
     #[prost(bool, tag = "9")]
     has_unseen_stale_rows: bool,
+    /// From level 14 on.
+    #[prost(bool, tag = "10")]
+    has_older_rows: bool,
 }
 
 /// The encoding of a table's newest commit, which its writer also sends to the metadata leader.
@@ -99,6 +102,7 @@ impl From<&TableRecord> for Table {
             acknowledged_offsets: table.acknowledged_offsets,
             acknowledged_sequence: table.acknowledged_sequence,
             was_off: table.was_off,
+            has_older_rows: table.has_older_rows,
             has_unseen_stale_rows: table.has_unseen_stale_rows,
             head: Some(table.head.clone().into()),
         }
@@ -117,6 +121,7 @@ impl TryFrom<Table> for TableRecord {
             acknowledged_offsets,
             acknowledged_sequence,
             was_off,
+            has_older_rows,
             has_unseen_stale_rows,
             head,
         } = table;
@@ -133,6 +138,7 @@ impl TryFrom<Table> for TableRecord {
                     acknowledged_sequence,
                     has_unseen_stale_rows,
                     was_off,
+                    has_older_rows,
                     head,
                 })
             }),
@@ -290,6 +296,7 @@ mod tests {
             acknowledged_sequence: 18,
             has_unseen_stale_rows: true,
             was_off: true,
+            has_older_rows: true,
             head: head.clone(),
         };
         for table in PHASES.map(table).map(Arc::new).map(Some).into_iter().chain([None]) {

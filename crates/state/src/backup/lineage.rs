@@ -19,7 +19,7 @@ use crate::rule::{Rule, upheld};
 /// The config that stores a [`Lineage`]. It needs level 12.
 pub const LINEAGE_CONFIG: &str = "chronik.restore.origin";
 /// A string of the protocol has at most 32 KiB.
-const VALUE_BYTES_MAX: usize = 30_000;
+pub(super) const VALUE_BYTES_MAX: usize = 30_000;
 
 /// The saved topic from which a topic of the same name was restored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,8 +74,12 @@ impl fmt::Display for Lineage {
 impl Image {
     /// Returns the records that remove all lineages, before a downgrade below level 12.
     pub(crate) fn drop_lineages(&self) -> Vec<Record> {
-        let restored = self.topics().filter(|topic| topic.configs.contains_key(LINEAGE_CONFIG));
-        restored.map(|topic| config_record(&topic.name, None)).collect()
+        self.drop_topic_config(LINEAGE_CONFIG)
+    }
+
+    pub(super) fn drop_topic_config(&self, name: &str) -> Vec<Record> {
+        let restored = self.topics().filter(|topic| topic.configs.contains_key(name));
+        restored.map(|topic| config_record(&topic.name, name, None)).collect()
     }
 }
 
@@ -99,7 +103,7 @@ impl Controller {
             let epochs = Vec::from_iter(topic.partitions.values().map(|partition| partition.leader_epoch));
             lineage.runs = epochs.chunk_by(PartialEq::eq).map(|run| (run[0].max(0), run.len() as u32)).collect();
             let value = Some(lineage.to_string()).filter(|value| value.len() <= VALUE_BYTES_MAX);
-            records.push(config_record(&topic.name, value));
+            records.push(config_record(&topic.name, LINEAGE_CONFIG, value));
             for (index, partition) in topic.partitions.iter().filter(|_| upheld(Rule::RestoredTopicsOpenInNewEpochs)) {
                 records.extend(Edit::of(partition).lead_anew(LogId { topic: topic.id, partition: *index }, false));
             }
@@ -124,9 +128,9 @@ pub(super) fn check_config(image: &Image, topic: &str, configs: &ConfigMap) -> R
     Err(MetadataError::InvalidConfig(objection))
 }
 
-fn config_record(topic: &str, value: Option<String>) -> Record {
+fn config_record(topic: &str, name: &str, value: Option<String>) -> Record {
     let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.into() };
-    Record::Config(ConfigRecord { resource, name: LINEAGE_CONFIG.into(), value })
+    Record::Config(ConfigRecord { resource, name: name.into(), value })
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ pub mod journal;
 pub mod later;
 mod lineage;
 pub mod liveness;
+mod open_transactions;
 pub mod order;
 pub mod point;
 pub mod policies;
@@ -36,6 +37,7 @@ use crate::metadata::configs::ConfigMap;
 use crate::metadata::{Image, MetadataError, topic_name};
 
 pub use lineage::{LINEAGE_CONFIG, Lineage};
+pub use open_transactions::{DroppedRecords, OPEN_TRANSACTIONS_CONFIG, OpenTransactions};
 
 /// The config of a topic whose restore is not complete. Its value names the restore.
 pub const RESTORE_CONFIG: &str = "chronik.restore.unfinished";
@@ -50,6 +52,7 @@ pub const REQUEST_BATCHES_MAX: usize = 4096;
 /// Checks [`RESTORE_CONFIG`] among the new configs of a topic. Only a new topic can get it, and its value never changes.
 pub(crate) fn check_restore_config(image: &Image, topic: &str, configs: &ConfigMap) -> Result<(), MetadataError> {
     lineage::check_config(image, topic, configs)?;
+    open_transactions::check_config(image, topic, configs)?;
     deletion::check_config(image, topic, configs)?;
     let Some(value) = configs.get(RESTORE_CONFIG) else { return Ok(()) };
     let is_changed = image.topic(topic).is_some_and(|topic| topic.configs.get(RESTORE_CONFIG) != Some(value));
@@ -161,6 +164,16 @@ impl Markers {
         let next = self.results.range((producer_id, offset)..=(producer_id, Offset::MAX)).next();
         let end_offset = end_offset.min(self.end_of_cluster(offset));
         next.is_some_and(|((_, marker_offset), is_commit)| *is_commit && *marker_offset < end_offset)
+    }
+
+    /// Returns whether a restore up to `end_offset` drops the transactional batch at `offset`, although its cluster may have
+    /// committed it later. The producer's next marker must have been inserted, if it is known.
+    pub fn is_open(&self, producer_id: ProducerId, offset: Offset, end_offset: Offset) -> bool {
+        let next = self.results.range((producer_id, offset)..=(producer_id, Offset::MAX)).next();
+        let end_of_cluster = self.end_of_cluster(offset);
+        let next = next.filter(|((_, marker_offset), _)| *marker_offset < end_of_cluster);
+        end_of_cluster > end_offset
+            && next.is_none_or(|((_, marker_offset), is_commit)| *is_commit && *marker_offset >= end_offset)
     }
 
     /// Returns the end of the offsets that the same cluster has written as `offset`.

@@ -42,6 +42,23 @@ fn the_next_marker_of_the_producer_decides() {
 }
 
 #[test]
+fn a_transaction_is_open_unless_it_is_known_to_end_without_effect_or_before_the_end() {
+    let mut markers = Markers::default();
+    for (producer, offset, is_commit) in [(1, 5, true), (2, 5, false)] {
+        markers.insert(producer, offset, is_commit);
+    }
+    assert_eq!(
+        [1, 2, 3].map(|producer| [5, 6].map(|end| markers.is_open(producer, 0, end))),
+        [[true, false], [false; 2], [true; 2]]
+    );
+    markers.on_restore(4);
+    assert_eq!(
+        [3, 4, 9].map(|end| [1, 2].map(|producer| markers.is_open(producer, 0, end))),
+        [[true; 2], [false; 2], [false; 2]]
+    );
+}
+
+#[test]
 fn each_series_keeps_its_newest_backup() {
     let backups = [("lost", 1), ("lost", 2), ("new", 3), ("new", 4), ("new", 5)];
     let backups = backups.map(|(job, time_ms)| (Series { job, is_complete: true }, time_ms));

@@ -181,6 +181,11 @@ fn sync_acls(
             decision.reply.push(format!(
                 "the source's ACL `{acl}` is left out, because it was created and removed here; add it here, or remove it there"
             ));
+        } else if acl.permission == Permission::Allow && covers(acl, &authority.diverged) {
+            decision.reply.push(format!(
+                "the source's ACL `{acl}` is left out while it applies to a diverged mirror, which may have records from after its \
+                 revocation; add it here, or remove it there"
+            ));
         } else if !covers(acl, &authority.opened) {
             changes.push((acl, true));
         } else if covers(acl, &authority.mirrors) {

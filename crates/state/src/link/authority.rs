@@ -57,6 +57,8 @@ pub(super) fn covers(acl: &Acl, topics: &BTreeSet<&str>) -> bool {
 #[derive(Default)]
 pub(super) struct Authority<'a> {
     pub(super) mirrors: BTreeSet<&'a str>,
+    /// The mirrors that have records which their source has lost.
+    pub(super) diverged: BTreeSet<&'a str>,
     pub(super) opened: BTreeSet<&'a str>,
     /// The topics that accept producers here, including the opened ones.
     pub(super) writable: BTreeSet<&'a str>,
@@ -73,6 +75,7 @@ impl<'a> Authority<'a> {
                 Some(mirror) if mirror.phase.is_open() => _ = authority.opened.insert(name),
                 Some(mirror) => {
                     authority.mirrors.insert(name);
+                    authority.diverged.extend(image.has_diverged(topic.id).then_some(name));
                     authority.source_prefixes.extend(mirror.source.topic.strip_suffix(name));
                 }
                 None => {}

@@ -10,8 +10,8 @@ use super::mirror::{Cut, LinkRecord, Mark, Mirror, MirrorPartition, Phase, Sourc
 use super::selection::Selection;
 use super::topics::make_mirror;
 use super::{LEVEL, MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG};
-use crate::backup::LINEAGE_CONFIG;
 use crate::backup::deletion::DELETING_CONFIG;
+use crate::backup::{LINEAGE_CONFIG, OPEN_TRANSACTIONS_CONFIG};
 use crate::ids::{LeaderEpoch, LogId, Offset, TimestampMs, TopicId};
 use crate::metadata::elect::Edit;
 use crate::metadata::record::{Record, RemoveTopicRecord};
@@ -285,7 +285,8 @@ impl Controller {
         let mut after = self.clone();
         after.apply(&removal);
         let is_kept = |name: &str| {
-            ![MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG, LINEAGE_CONFIG, DELETING_CONFIG].contains(&name)
+            ![MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG, LINEAGE_CONFIG, OPEN_TRANSACTIONS_CONFIG, DELETING_CONFIG]
+                .contains(&name)
         };
         let configs = topic.configs.iter().filter(|(name, _)| is_kept(name));
         let creatable = CreatableTopic {

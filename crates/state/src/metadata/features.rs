@@ -145,6 +145,9 @@ impl Controller {
         if records.iter().filter_map(Record::finalizes).any(|level| level < 13) {
             records.splice(..0, self.image.drop_table_flaws());
         }
+        if records.iter().filter_map(Record::finalizes).any(|level| level < 14) {
+            records.splice(..0, self.image.drop_open_transactions());
+        }
         if command.validate_only {
             records.clear();
         }
@@ -289,6 +292,7 @@ impl Controller {
         let mut image = self.image.clone();
         self.image.drop_commit_settings().iter().chain(&self.image.drop_links()).for_each(|record| image.apply(record));
         self.image.drop_lineages().iter().for_each(|record| image.apply(record));
+        self.image.drop_open_transactions().iter().for_each(|record| image.apply(record));
         self.image.drop_table_flaws().iter().for_each(|record| image.apply(record));
         image.apply(&share_version_1(false));
         let mut records = image.to_records();

@@ -16,6 +16,7 @@
 //!   level 11           several data directories, continuous backup, and tables
 //!   level 12           restored mirrors and tables, keys that move in tables, and the room of a broker
 //!   level 13           replication by request, dead letters, groups in ACLs, and limits for teams
+//!   level 14           the transactions that a restore has dropped, and the mark of a table's older rows
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
@@ -45,7 +46,7 @@ impl LevelRange {
     /// Of the released version, which does not say.
     pub const RELEASED: LevelRange = LevelRange { min: 0, max: 0 };
     /// Of this program.
-    pub const OURS: LevelRange = LevelRange { min: 0, max: 13 };
+    pub const OURS: LevelRange = LevelRange { min: 0, max: 14 };
 
     /// Is a level one of them?
     pub fn contains(self, level: i16) -> bool {
@@ -157,6 +158,7 @@ impl Record {
             Record::Config(config) if config.name == crate::backup::LINEAGE_CONFIG => 12,
             Record::Config(config) if config.name == crate::backup::deletion::DELETING_CONFIG => 13,
             Record::Deletion(_) => 13,
+            Record::Config(config) if config.name == crate::backup::OPEN_TRANSACTIONS_CONFIG => 14,
             Record::Quota(_) => 5,
             Record::Config(config) if crate::access::quota::is_connection_limit(&config.name) => 5,
             Record::Config(config) if is_broker_config_of_level_6(config) => 6,

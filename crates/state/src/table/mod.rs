@@ -11,7 +11,7 @@
 //! `reason` has the kinds of a trouble and the causes that `table resume` lets pass, and `rebuild` keeps replaced rows.
 //! `losses` finds the places at which a log may lack records, and `inherited` keeps the files of a clone's original.
 //! `key_schemas` stops a table whose keys change their bytes. `restored` and `origins` move a table to a restored topic.
-//! `recopy` lets the table of a mirror wait for the records that its link copies again.
+//! `recopy` lets the table of a mirror wait for the records that its link copies again. `older_rows` tells whether a new table would lack rows.
 //! `doubted_rows` finds the new rows whose key one of the `recent_deletions` has deleted. `baseline` ends the report of mended rows.
 
 mod baseline;
@@ -26,6 +26,7 @@ mod inherited;
 mod key_schemas;
 mod losses;
 mod moved_keys;
+mod older_rows;
 mod origins;
 mod placeholders;
 mod position;

@@ -14,6 +14,7 @@ use core::iter::successors;
 use core::mem;
 
 use super::{Cause, Head, Position, Progress, Stop, Table};
+use crate::backup::OpenTransactions;
 use crate::ids::{Offset, TopicId};
 use crate::rule::{Rule, upheld};
 
@@ -44,6 +45,7 @@ pub struct Restore {
     pub starts: Vec<Offset>,
     /// The end of the restored records in each restored partition.
     pub ends: Vec<Offset>,
+    pub open_transactions: OpenTransactions,
 }
 
 impl Origin {
@@ -79,6 +81,7 @@ impl Progress {
         self.leave_topic();
         let shared_ends = self.shared_ends(self.topic_id, restore);
         self.check_shared(&shared_ends, restore, record)?;
+        self.check_dropped(restore, record)?;
         let read_ends = self.read_ends(restore);
         self.check_passed(restore, record)?;
         self.count_lacked(head, restore, &shared_ends, &read_ends);
@@ -236,6 +239,26 @@ impl Progress {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Stops a table that has read past the start of a transaction which the restore has dropped. It may have rows of that one,
+    /// unless it has read those offsets from another restore that dropped it too.
+    fn check_dropped(&self, restore: &Restore, record: &Table) -> Result<(), Stop> {
+        let is_sibling_with_holes = |origin: &Origin| origin.has_holes && origin.saved_id == Some(restore.saved_id);
+        for origin in &self.origins {
+            let read_ends = lowest(&origin.read_ends, &self.shared_ends(origin.topic_id, restore));
+            for (partition, read_end) in read_ends.into_iter().enumerate() {
+                let is_no_later = at(&origin.restored_ends, partition) <= at(&restore.ends, partition);
+                if let Some(offset) = restore.open_transactions.first_offset(partition)
+                    && offset < read_end
+                    && !(is_sibling_with_holes(origin) && is_no_later)
+                    && !record.accepted().has(Cause::Truncated)
+                {
+                    return Err(Stop::Truncated { partition, offset });
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Stops a table that may lack restored records before its positions. It cannot go back for them.

@@ -46,6 +46,8 @@ pub struct Table {
     pub has_unseen_stale_rows: bool,
     /// An operator has switched this table off since it last had all records. Compaction has not waited for it meanwhile.
     pub was_off: bool,
+    /// Its history has left rows whose records its topic may lack. False below level 14.
+    pub has_older_rows: bool,
     pub head: Head,
 }
 

@@ -1,9 +1,10 @@
 use super::*;
 use crate::ids::{LogId, Offset, TopicId};
 use crate::metadata::record::{
-    ConfigRecord, ConfigResource, ConfigResourceKind, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
+    ConfigRecord, ConfigResource, ConfigResourceKind, FeatureLevelRecord, PartitionRecord, Record, RemoveTopicRecord,
+    TopicRecord,
 };
-use crate::metadata::{Controller, ControllerSettings, Image};
+use crate::metadata::{CHRONIK_VERSION, Controller, ControllerSettings, Image};
 use crate::rule::{Rule, without};
 
 const LOG: LogId = LogId { topic: TopicId([1; 16]), partition: 0 };
@@ -48,6 +49,47 @@ fn a_first_copy_of_a_compacted_topic_stops_when_it_is_switched_off() {
             assert_eq!(table.phase, phase, "{policy} {default} {complete_ms}");
         }
     }
+}
+
+#[test]
+fn a_table_remembers_each_change_after_which_its_topic_may_lack_the_records_of_its_rows() {
+    let policy = |kind, topic: &str, name: &str, value: &str| {
+        let resource = ConfigResource { kind, name: topic.into() };
+        Record::Config(ConfigRecord { resource, name: name.into(), value: Some(value.into()) })
+    };
+    let own = |value| policy(ConfigResourceKind::Topic, "t", "cleanup.policy", value);
+    let default = |value| policy(ConfigResourceKind::Broker, "", "log.cleanup.policy", value);
+    let table = |phase, topic_id, mode| {
+        let head = Head {
+            topic_id,
+            mode,
+            offsets: vec![7],
+            totals: Totals { rows: 3, ..Totals::default() },
+            ..Head::default()
+        };
+        Record::Table(TableRecord { name: "t".into(), table: Some(Table { phase, head, ..Table::default() }.into()) })
+    };
+    let running = table(Phase::Running, LOG.topic, Mode::Append);
+    let outlives = |level, before: &[Record], mut records: Vec<Record>| {
+        let level = Record::FeatureLevel(FeatureLevelRecord { name: CHRONIK_VERSION.into(), level });
+        let image = applied(applied(image_with_table(), &[level, running.clone()]), before);
+        Controller::new(ControllerSettings::default(), image.clone()).add_stops_of_tables(&mut records);
+        applied(image, &records).tables().table("t").unwrap().outlives_records_of(LOG.topic)
+    };
+    let changes = [
+        (table(Phase::Running, TopicId([2; 16]), Mode::Append), running.clone()),
+        (table(Phase::Stopped, LOG.topic, Mode::Append), table(Phase::Resuming, LOG.topic, Mode::Append)),
+        (own("compact"), own("delete")),
+        (own("compact"), running.clone()),
+        (default("compact"), default("delete")),
+    ];
+    for (before, change) in changes {
+        let marks = [13, 14].map(|level| outlives(level, core::slice::from_ref(&before), vec![change.clone()]));
+        assert_eq!(marks, [false, true], "{before:?}");
+    }
+    assert!(!outlives(14, &[], vec![running.clone(), own("delete")]));
+    assert!(!outlives(14, &[own("compact"), table(Phase::Running, LOG.topic, Mode::Upsert)], vec![own("delete")]));
+    assert!(outlives(13, &[table(Phase::Running, TopicId([2; 16]), Mode::Append)], Vec::new()));
 }
 
 #[test]

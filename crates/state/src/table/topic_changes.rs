@@ -104,12 +104,13 @@ impl Table {
 }
 
 impl Controller {
-    /// Stops the tables that `records` switch off, if they could not simply go on later.
+    /// Stops the tables that `records` switch off, if they could not simply go on later. Marks those that get older rows.
     pub fn add_stops_of_tables(&self, records: &mut Vec<Record>) {
         let mut stops = self.image().stops_of_rebuilds(records);
         let switched_off = records.iter().filter_map(switched_off_by);
         stops.extend(switched_off.filter_map(|name| self.stop_of_first_copy(name).or_else(|| self.mark_as_off(name))));
         records.extend(stops);
+        self.mark_older_rows(records);
     }
 
     /// Without this mark, the writer takes the gaps of this cluster's compaction for those of a link or a restore.

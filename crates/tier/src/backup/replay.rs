@@ -29,6 +29,7 @@ pub struct Replay {
     skipped_ms: Option<i64>,
     /// The number of their offsets. Compaction has emptied any others.
     skipped_offsets: i64,
+    first_open_offset: Option<i64>,
     requests: Vec<Request>,
 }
 
@@ -51,6 +52,7 @@ impl Replay {
             next_offset,
             skipped_ms: None,
             skipped_offsets: 0,
+            first_open_offset: None,
             requests: Vec::new(),
         }
     }
@@ -72,6 +74,10 @@ impl Replay {
                 continue;
             }
             if batch.is_control() || batch.is_filler() || (batch.is_transactional() && !is_committed()) {
+                let has_records = !batch.is_control() && !batch.is_filler() && batch.record_count() > 0;
+                if has_records && self.markers.is_open(batch.producer_id(), batch.base_offset(), self.offsets.end) {
+                    self.first_open_offset.get_or_insert(batch.base_offset());
+                }
                 self.skipped_ms = self.skipped_ms.max(Some(batch.max_timestamp()));
                 if batch.is_marker_filler() || !batch.is_compacted() {
                     self.skipped_offsets += self.offsets.end.min(batch.last_offset() + 1) - batch.base_offset();
@@ -83,6 +89,11 @@ impl Replay {
         }
         markers().for_each(|(marker, offset)| self.markers.remove(marker.producer_id, offset));
         Ok(self.take())
+    }
+
+    /// Returns the first offset in the chunks so far that belongs to a transaction which is open at the end.
+    pub fn first_open_offset(&self) -> Option<i64> {
+        self.first_open_offset
     }
 
     /// Returns the requests that extend the log from its last record to its end offset.

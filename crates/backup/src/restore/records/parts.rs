@@ -18,6 +18,7 @@ use crate::chain::Chain;
 use crate::error::Error;
 use crate::point::LogKey;
 use crate::progress::Progress;
+use crate::restore::open_transactions::Notes;
 use crate::restore::retention::{Ages, chunk_bytes};
 use crate::restore::tail::Tail;
 
@@ -49,6 +50,7 @@ pub(super) async fn write<'a>(
     chain: &Chain<'_>,
     tail: &Tail,
     replays: Vec<(&'a Target<'a>, Replay, i64, Option<i64>)>,
+    notes: &Notes<'a>,
     budget: &Budget,
     progress: &Progress,
 ) -> Result<Ages, Error> {
@@ -90,7 +92,10 @@ pub(super) async fn write<'a>(
             }
             drop(memory);
             if collected_bytes >= COLLECTED_BYTES || left == 0 {
-                produce(take_requests(&mut logs, place)?).await?;
+                let requests = take_requests(&mut logs, place)?;
+                let open = logs.values().filter_map(|log| log.target.open_transaction(&log.replay)).collect();
+                Box::pin(notes.add(open)).await?;
+                produce(requests).await?;
                 collected_bytes = 0;
             }
             progress.advance(place.name.size_bytes);

@@ -241,6 +241,12 @@ fn a_restored_source_widens_no_access_until_an_operator_agrees() {
         assert_eq!(round(&mut west, "new east", &[&kept, &revoked, &granted]), (2, [true, false, true, true]));
     }
 
+    let (mut diverged, log) = (west.clone(), LogId { topic: MIRROR, partition: 1 });
+    let partition = Some(MirrorPartition { diverged_at: Some(3), ..MirrorPartition::default() });
+    round(&mut diverged, "new east", &[&kept]);
+    diverged.apply(&Record::Link(LinkRecord::Partition { log, partition }));
+    assert_eq!(round(&mut diverged, "new east", &[&kept, &revoked, &denial]), (1, [true, false, false, true]));
+
     let mut agreeing = west.clone();
     apply(&mut agreeing, &[Record::Acl(revoked.clone()), Record::RemoveAcl(denial.clone())]);
     assert_eq!(round(&mut agreeing, "new east", &[&revoked]), (0, [false, true, false, false]));

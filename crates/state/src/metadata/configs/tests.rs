@@ -132,6 +132,7 @@ fn every_effective_config_reaches_the_settings() {
         crate::metadata::SEARCH_CONFIG,
         crate::link::ORIGIN_CONFIG,
         crate::backup::LINEAGE_CONFIG,
+        crate::backup::OPEN_TRANSACTIONS_CONFIG,
         crate::team::TEAM_CONFIG,
         crate::share::dead_letter::ENABLE_CONFIG,
     ];

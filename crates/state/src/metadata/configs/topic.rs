@@ -100,11 +100,12 @@ pub(super) const COMMIT_KINDS: &[&str] = &["in-sync", "quorum"];
 const ARRAY_BYTES_MAX: i64 = 2_147_483_639;
 
 /// The configs that store a state of the server. Tools that copy or replace the configs of a topic must leave them alone.
-pub const STATE_CONFIGS: [&str; 8] = [
+pub const STATE_CONFIGS: [&str; 9] = [
     crate::backup::deletion::DELETING_CONFIG,
     crate::link::MIRROR_CONFIG,
     crate::link::ORIGIN_CONFIG,
     crate::link::READ_ONLY_CONFIG,
+    crate::backup::OPEN_TRANSACTIONS_CONFIG,
     crate::backup::LINEAGE_CONFIG,
     crate::backup::RESTORE_CONFIG,
     crate::metadata::schemas::REGISTRY_CONFIG,
@@ -126,6 +127,8 @@ pub static TOPIC_CONFIGS: &[TopicConfig] = &[
         .doc("Set on a mirror when it is opened, to the id of its source cluster. The links of that cluster leave the topic out."),
     key(crate::link::READ_ONLY_CONFIG, Boolean, "false", Any).internal()
         .doc("Whether the topic refuses new records. Open transactions can still end. chronik-server link promote sets it at the source."),
+    key(crate::backup::OPEN_TRANSACTIONS_CONFIG, String, "", Any).internal()
+        .doc("Set by a restore, to the offsets at which the transactions begin that were open at its point. A mirror or a table that has them stops."),
     key(crate::backup::LINEAGE_CONFIG, String, "", Any).internal()
         .doc("Set by a restore, to the ids of the saved topic and its cluster. The mirrors and the table of that topic continue with this one."),
     key(crate::backup::RESTORE_CONFIG, String, "", Any).internal()

@@ -1,0 +1,139 @@
+//! The transactions that a restore drops, because they are open at its point (ADR 0083).
+//!
+//! A mirror or a table reads a transaction after its commit, and need not have reached the marker. So it can have the dropped
+//! records and still end within the restored offsets, where the leader epochs show no difference.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::RESTORE_CONFIG;
+use super::lineage::VALUE_BYTES_MAX;
+use crate::ids::Offset;
+use crate::metadata::configs::ConfigMap;
+use crate::metadata::record::Record;
+use crate::metadata::{Image, MetadataError};
+
+/// The config that stores [`OpenTransactions`]. It needs level 14.
+pub const OPEN_TRANSACTIONS_CONFIG: &str = "chronik.restore.open.transactions";
+/// Without the notes of a restore, a mirror compares so many of its last offsets.
+const UNNOTED_OFFSETS: Offset = 4096;
+
+/// The first offset of a dropped transaction, by partition.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct OpenTransactions(BTreeMap<usize, Offset>);
+
+/// How a mirror learns whether it has records of a dropped transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DroppedRecords {
+    None,
+    /// It has some if the source lacks one of its records from this offset on.
+    CompareFrom(Offset),
+    /// It has passed this offset, and compaction leaves gaps that look the same.
+    AssumedFrom(Offset),
+}
+
+impl DroppedRecords {
+    /// Judges a mirror partition that ends at `end_offset`. `noted` is `None` if the source can tell nothing about its records.
+    pub fn of(
+        noted: Option<&OpenTransactions>,
+        partition: usize,
+        end_offset: Offset,
+        may_be_compacted: bool,
+    ) -> DroppedRecords {
+        let first_offset = noted.map(|noted| noted.first_offset(partition).filter(|first| *first < end_offset));
+        match (first_offset, may_be_compacted) {
+            (Some(None), _) | (None, true) => DroppedRecords::None,
+            (Some(Some(first)), true) => DroppedRecords::AssumedFrom(first),
+            (Some(Some(first)), false) => DroppedRecords::CompareFrom(first),
+            (None, false) => DroppedRecords::CompareFrom(end_offset.saturating_sub(UNNOTED_OFFSETS)),
+        }
+    }
+}
+
+impl OpenTransactions {
+    /// The level of `chronik.version` from which a restore notes them.
+    pub const LEVEL: i16 = 14;
+
+    /// Returns those that the restore of a topic has noted.
+    pub fn of(configs: &ConfigMap) -> OpenTransactions {
+        configs.get(OPEN_TRANSACTIONS_CONFIG).and_then(|value| OpenTransactions::parse(value)).unwrap_or_default()
+    }
+
+    pub fn first_offset(&self, partition: usize) -> Option<Offset> {
+        self.0.get(&partition).copied()
+    }
+
+    /// Returns false if that offset or an earlier one is known.
+    pub fn insert(&mut self, partition: usize, offset: Offset) -> bool {
+        let is_first = self.first_offset(partition).is_none_or(|known| offset < known);
+        self.0.extend(is_first.then_some((partition, offset)));
+        is_first
+    }
+
+    /// Returns the value of the config; `None` if it is too long for one.
+    pub fn to_config(&self) -> Option<String> {
+        let entries = Vec::from_iter(self.0.iter().map(|(partition, offset)| format!("{partition}:{offset}")));
+        Some(entries.join(",")).filter(|value| value.len() <= VALUE_BYTES_MAX)
+    }
+
+    fn parse(value: &str) -> Option<OpenTransactions> {
+        let entry = |entry: &str| {
+            let (partition, offset) = entry.split_once(':')?;
+            Some((partition.parse().ok()?, offset.parse().ok().filter(|offset| *offset >= 0)?))
+        };
+        value.split(',').map(entry).collect::<Option<_>>().map(OpenTransactions)
+    }
+}
+
+impl Image {
+    /// Returns the records that remove the config from all topics, before a downgrade below level 14.
+    pub(crate) fn drop_open_transactions(&self) -> Vec<Record> {
+        self.drop_topic_config(OPEN_TRANSACTIONS_CONFIG)
+    }
+}
+
+/// Checks [`OPEN_TRANSACTIONS_CONFIG`] among the new configs of a topic. After the restore it can only be deleted.
+pub(super) fn check_config(image: &Image, topic: &str, configs: &ConfigMap) -> Result<(), MetadataError> {
+    let Some(value) = configs.get(OPEN_TRANSACTIONS_CONFIG) else { return Ok(()) };
+    let objection = if image.topic(topic).and_then(|topic| topic.configs.get(OPEN_TRANSACTIONS_CONFIG)) == Some(value) {
+        return Ok(());
+    } else if !configs.contains_key(RESTORE_CONFIG) || OpenTransactions::parse(value).is_none() {
+        format!("Only a restore sets {OPEN_TRANSACTIONS_CONFIG}.")
+    } else if image.chronik_version() < OpenTransactions::LEVEL {
+        format!(
+            "{OPEN_TRANSACTIONS_CONFIG} needs chronik.version 14. Upgrade all nodes, then run: chronik-server cluster upgrade"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(MetadataError::InvalidConfig(objection))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_form_stays_and_keeps_the_first_offset() {
+        let mut open = OpenTransactions::parse("0:7,12:0").unwrap();
+        assert_eq!(
+            [open.insert(0, 9), open.insert(0, 7), open.insert(0, 5), open.insert(3, 1)],
+            [false, false, true, true]
+        );
+        assert_eq!(open.to_config().as_deref(), Some("0:5,3:1,12:0"));
+        assert_eq!(["", "1", "1:-1", "-1:1", "1:2,"].map(OpenTransactions::parse), [const { None }; 5]);
+        assert_eq!(OpenTransactions((0..5000).map(|partition| (partition, 1000)).collect()).to_config(), None);
+    }
+
+    #[test]
+    fn only_a_mirror_beyond_the_first_offset_can_have_dropped_records() {
+        let open = OpenTransactions::parse("0:7").unwrap();
+        let judge =
+            |noted, partition, end| [false, true].map(|compacted| DroppedRecords::of(noted, partition, end, compacted));
+        assert_eq!([judge(Some(&open), 0, 7), judge(Some(&open), 1, 99)], [[DroppedRecords::None; 2]; 2]);
+        assert_eq!(judge(Some(&open), 0, 9000), [DroppedRecords::CompareFrom(7), DroppedRecords::AssumedFrom(7)]);
+        assert_eq!(judge(None, 0, 5000), [DroppedRecords::CompareFrom(904), DroppedRecords::None]);
+    }
+}
