@@ -124,7 +124,7 @@ fn describe(
     if is_kept {
         check_restored(batch, unpacked_bytes_max).map_err(|error| error.to_string())?;
     }
-    let is_thinned = i64::from(batch.record_count()) < count;
+    let is_thinned = i64::from(batch.record_count()) < count && !batch.is_marker_filler();
     Ok(SourceBatch {
         offsets: batch.base_offset()..end_offset,
         leader_epoch: batch.leader_epoch(),

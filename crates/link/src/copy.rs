@@ -201,6 +201,7 @@ impl PartitionCopy {
             expiry: batches.expiry,
         };
         let tombstones_ms = settings.compact.then_some(settings.compaction.delete_retention_ms);
+        self.copier.borrow_mut().on_level(image.chronik_version());
         let plan = self.copier.borrow_mut().on_fetched(stored, self.log(), fetched, tombstones_ms, now_ms);
         let unreadable = |detail: &dyn std::fmt::Display| trouble(Cause::Unreadable, detail);
         let (mut report, mut failure) = (None, batches.fault.as_ref().map(|fault| unreadable(fault)));

@@ -14,7 +14,7 @@ use chronik_client::records::entries;
 use chronik_operations::OperationError;
 use chronik_operations::old_kafka::{FETCH_BEFORE_KAFKA_4, FETCH_BY_NAME};
 use chronik_operations::samples::{self, Likeness};
-use chronik_state::backup::DroppedRecords;
+use chronik_state::backup::{DroppedSearch, OpenTransactions};
 use chronik_state::ids::{Offset, TopicId};
 use chronik_wire::messages::MetadataRequest;
 use chronik_wire::messages::fetch_response::PartitionData;
@@ -106,21 +106,15 @@ pub(crate) async fn find_dropped(link: &Link, copy: &PartitionCopy) -> Verdict {
     let (log, may_be_compacted) = (copy.partition.id, copy.may_be_compacted(&link.image()));
     let noted = match copy.has_only_saved_records(&link.image()) {
         true => replacement::open_transactions(link, &copy.source).await?,
-        false => None,
+        false => OpenTransactions::default(),
     };
-    match DroppedRecords::of(
-        noted.as_ref(),
-        log.partition as usize,
-        copy.partition.log.log_end_offset(),
-        may_be_compacted,
-    ) {
-        DroppedRecords::None => Ok(None),
-        DroppedRecords::AssumedFrom(offset) => Ok(Some(offset)),
-        DroppedRecords::CompareFrom(offset) => {
-            check_committed(copy)?;
-            replacement::find_dropped(link, log, offset).await
-        }
-    }
+    let from = match noted.search(log.partition as usize, copy.partition.log.log_end_offset(), may_be_compacted) {
+        DroppedSearch::Nowhere => return Ok(None),
+        DroppedSearch::From(offset) => Some(offset),
+        DroppedSearch::NearTheEnd => None,
+    };
+    check_committed(copy)?;
+    replacement::find_dropped(link, log, from).await
 }
 
 /// Returns the records of an answer.

@@ -95,7 +95,7 @@ pub(crate) fn stored_trouble(stored: &MirrorPartition, index: i32) -> Option<Tro
         None if stored.is_stale => (
             Cause::Stale,
             "the copy was further behind than delete.retention.ms is or may have been, and may have keys that the source has deleted. \
-             Or it has compacted records that a restore has brought back to the source"
+             Or it may lack compacted records that a restore has brought back to the source"
                 .to_owned(),
         ),
         None if *missed_offsets > 0 => (

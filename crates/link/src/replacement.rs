@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use chronik_operations::OperationError;
 use chronik_operations::configs::{self, TOPIC};
 use chronik_operations::samples::{self, Likeness, Log};
-use chronik_operations::{OperationError, finalized_level, if_served};
 use chronik_state::backup::OpenTransactions;
 use chronik_state::ids::{LogId, Offset, TopicId};
 use chronik_state::link::{Doubt, Source};
@@ -61,22 +61,20 @@ pub(crate) async fn compare_partition(link: &Link, log: LogId) -> Result<Likenes
 
 /// Returns the offset of a record that the source has dropped. A restore drops the transactions that were open at its point, and
 /// the mirror may have copied one after its commit.
-pub(crate) async fn find_dropped(link: &Link, log: LogId, from: Offset) -> Result<Option<Offset>, OperationError> {
+pub(crate) async fn find_dropped(
+    link: &Link,
+    log: LogId,
+    from: Option<Offset>,
+) -> Result<Option<Offset>, OperationError> {
     let search = async |ours: Log<'_>, theirs: Log<'_>| Box::pin(samples::find_dropped(ours, theirs, from)).await;
     with_logs(link, log, SEARCH_TIMEOUT, search).await
 }
 
-/// Returns where the transactions begin that the restore of a source has dropped; `None` if its cluster notes none.
-pub(crate) async fn open_transactions(
-    link: &Link,
-    source: &Source,
-) -> Result<Option<OpenTransactions>, OperationError> {
+/// Returns where the transactions begin that the restore of a source has dropped.
+pub(crate) async fn open_transactions(link: &Link, source: &Source) -> Result<OpenTransactions, OperationError> {
     let cluster = link.source.cluster().await?.with_total_timeout(SEARCH_TIMEOUT);
-    if if_served(Box::pin(finalized_level(&cluster)).await)?.flatten() < Some(OpenTransactions::LEVEL) {
-        return Ok(None);
-    }
     let described = Box::pin(configs::describe(&cluster, TOPIC, &[&source.topic])).await?.pop().transpose()?;
-    Ok(described.map(|topic| OpenTransactions::of(&topic.own)))
+    Ok(described.map(|topic| OpenTransactions::of(&topic.own)).unwrap_or_default())
 }
 
 /// Calls `read` with a mirror partition and its source.

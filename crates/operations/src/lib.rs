@@ -36,4 +36,4 @@ pub mod topics;
 pub mod transactions;
 
 pub use error::{ErrorKind, OperationError, Subject, check, refusal};
-pub use requests::{Answers, MayPass, ask_coordinators, finalized_level, if_served, offsets, patiently, timeout_ms};
+pub use requests::{Answers, MayPass, ask_coordinators, if_served, offsets, patiently, timeout_ms};

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use chronik_client::messages::ApiVersionsRequest;
-use chronik_client::{Cluster, ClusterError, ErrorCode, OffsetQuery, Retry, To, Topic, Topics, Versions, message};
-use chronik_state::metadata::CHRONIK_VERSION;
+use chronik_client::{Cluster, ClusterError, ErrorCode, OffsetQuery, Retry, Topic, Topics};
 use futures_util::future::LocalBoxFuture;
 
 use crate::error::{OperationError, not_yet};
@@ -18,19 +16,6 @@ pub type Answers = BTreeMap<String, (i16, Option<String>)>;
 /// How long a broker may take for a change: a little less than the command, so that its answer arrives.
 pub fn timeout_ms(cluster: &Cluster) -> i32 {
     i32::try_from(cluster.time_left().as_millis() * 9 / 10).unwrap_or(i32::MAX)
-}
-
-/// Returns the cluster's level of `chronik.version`; `None` for Apache Kafka, and at level 0.
-pub async fn finalized_level(cluster: &Cluster) -> Result<Option<i16>, ClusterError> {
-    let request = message!(ApiVersionsRequest {
-        client_software_name: "chronik-server".into(),
-        client_software_version: env!("CARGO_PKG_VERSION").into()
-    });
-    let features = cluster.ask(To::Any, &request, Versions::new(3, 4), |_| 0).await?.finalized_features;
-    Ok(features
-        .iter()
-        .find(|feature| feature.name.as_str() == CHRONIK_VERSION)
-        .map(|feature| feature.max_version_level))
 }
 
 /// An error that [`patiently`] can judge.

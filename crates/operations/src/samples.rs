@@ -87,17 +87,30 @@ pub async fn compare(copy: Log<'_>, source: Log<'_>) -> Result<Likeness, Operati
     Ok(foreign.map_or(Likeness::Unknown, Likeness::Differs))
 }
 
-/// Returns the first offset from `from` on at which only the copy has a record. The source must reach the end of the copy, and not
-/// be compacted. A link stores the records of transactions as plain ones; the others are from before a reversal.
-pub async fn find_dropped(copy: Log<'_>, source: Log<'_>, from: i64) -> Result<Option<i64>, OperationError> {
-    let end = copy.offset(OffsetQuery::LATEST).await?;
-    let mut next = from.max(copy.offset(OffsetQuery::EARLIEST).await?).max(source.offset(OffsetQuery::EARLIEST).await?);
-    while next < end {
-        let (ours, theirs) = (copy.sample(next..end).await?, source.sample(next..end).await?);
-        if let Some(offset) = theirs.first_lacked(&ours, |digest| !digest.is_transactional) {
-            return Ok(Some(offset));
+/// Returns an offset at which only the copy has a record. It compares all records from `from` on, or else samples near the end.
+///
+/// The source must reach the end of the copy. A link stores the records of transactions as plain ones; the others are from before a
+/// reversal.
+pub async fn find_dropped(copy: Log<'_>, source: Log<'_>, from: Option<i64>) -> Result<Option<i64>, OperationError> {
+    let mut until = copy.offset(OffsetQuery::LATEST).await?;
+    let start = copy.offset(OffsetQuery::EARLIEST).await?.max(source.offset(OffsetQuery::EARLIEST).await?);
+    let (starts, samples_max) = match from {
+        Some(offset) => (vec![offset], usize::MAX),
+        None => ([1, 2, 3].map(|power| until.saturating_sub(DISTANCE.pow(power))).into(), SAMPLES_PER_DISTANCE),
+    };
+    for from in starts.into_iter().map(|offset| offset.max(start)) {
+        let mut next = from;
+        for _ in 0..samples_max {
+            if next >= until {
+                break;
+            }
+            let (ours, theirs) = (copy.sample(next..until).await?, source.sample(next..until).await?);
+            if let Some(offset) = theirs.first_lacked(&ours, |digest| !digest.is_transactional) {
+                return Ok(Some(offset));
+            }
+            next = ours.offsets.end.min(theirs.offsets.end);
         }
-        next = ours.offsets.end.min(theirs.offsets.end);
+        until = from;
     }
     Ok(None)
 }

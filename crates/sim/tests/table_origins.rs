@@ -134,19 +134,23 @@ fn restored_records_before_the_first_row_stop_the_table() {
 }
 
 #[test]
-fn a_restore_that_undoes_a_compaction_stops_an_append_table() {
-    let stops = |is_compacted: bool| {
+fn a_restore_that_undoes_a_compaction_stops_a_table_that_needs_those_records() {
+    let stops = |mode: Mode, has_caught_up: bool, is_compacted: bool| {
         let mut world = World::default();
+        world.progress.mode = mode;
         world.produce(5);
         world.progress.pass_compacted(0, 4);
         world.move_to(5);
         let restore = restore(TopicId([1; 16]), world.progress.topic_id, 0, 5);
-        if !is_compacted {
-            world.progress.undo_compaction();
+        if has_caught_up {
+            world.progress.close_gaps();
         }
+        world.progress.undo_compaction(is_compacted);
         world.progress.clone().follow(&restore, &world.delete()).is_err()
     };
-    assert_eq!([false, true].map(stops), [true, false]);
+    let by_policy = |mode, has_caught_up| [false, true].map(|is_compacted| stops(mode, has_caught_up, is_compacted));
+    assert_eq!(by_policy(Mode::Append, true), [true, false]);
+    assert_eq!([by_policy(Mode::Upsert, false), by_policy(Mode::Upsert, true)], [[true; 2], [false; 2]]);
 }
 
 #[test]

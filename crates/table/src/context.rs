@@ -130,6 +130,12 @@ impl Context {
         Ok(())
     }
 
+    /// Creates that directory if it lies in the data directory. After the loss of the latter, a restored table then reports its missing
+    /// files instead of an outage, and can be rebuilt.
+    pub(crate) async fn create_local_root(&self) -> Result<(), Trouble> {
+        if self.config().place == TablesPlace::DataDirectory { self.create_root().await } else { Ok(()) }
+    }
+
     pub(crate) async fn check_space(&self) -> Result<(), Trouble> {
         self.tables.check_space(self.catalog()?).await.map_err(Trouble::Wait)
     }

@@ -169,6 +169,7 @@ impl OpenTable<'_> {
         let is_complete = reader.cursors.is_empty() && reader.failure.is_none();
         if is_complete {
             (converter.progress.complete_ms, converter.progress.is_first_copy) = (ends.asked_ms, false);
+            converter.progress.close_gaps();
         }
         let (progress, written) = (&mut converter.progress, ends.written.as_deref());
         progress.end_turn(written);

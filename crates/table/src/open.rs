@@ -53,6 +53,8 @@ impl<'a> OpenTable<'a> {
                 "the table's file {} does not lie below `tables.url`. Set that key to its former place, or write a new table with `table rebuild`",
                 record.head.metadata_location
             )));
+        } else {
+            context.create_local_root().await?;
         }
         let loaded = match catalog.load(&address).await? {
             Some(loaded) => loaded,

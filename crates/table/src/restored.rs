@@ -60,9 +60,7 @@ async fn follow(context: &Context, record: &Table, topic: &Topic, mut found: Fou
     }
     let restore = restore_of(context, topic, &lineage).await?;
     let progress = found.snapshot.as_mut().unwrap_or(&mut found.property);
-    if !context.topic_settings(topic).compact {
-        progress.undo_compaction();
-    }
+    progress.undo_compaction(context.topic_settings(topic).compact);
     progress.follow(&restore, record)?;
     Ok(found.inherited_by(topic))
 }

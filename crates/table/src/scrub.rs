@@ -263,6 +263,8 @@ impl Round {
     /// Reports a long outage for a table without a writer.
     async fn on_outage(&mut self, context: &Context, name: &str, url: &str, cause: &str) {
         debug!(topic = %name, "the files of the table cannot be reached: {cause}");
+        // If that fails too, the outage is reported below.
+        _ = context.create_local_root().await;
         let has_writer = context.tables.handles.metadata.image().tables().is_enabled(name);
         self.failed_checks = if has_writer { 0 } else { self.failed_checks.saturating_add(1) };
         if self.failed_checks >= FAILED_CHECKS_MAX {

@@ -1,5 +1,6 @@
 """Fences, mirrors and tables come back with their cluster, and go on with a restored source."""
 
+import os
 import signal
 import subprocess
 import time
@@ -508,3 +509,25 @@ def the_last_point_of_the_follow_command_is_not_exact_with_a_mirror(cx):
     follow.send_signal(signal.SIGINT)
     said, _ = follow.communicate(timeout=90)
     assert "part of a transaction" in said, said
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_mirror_is_stale_if_a_restore_fills_a_gap_that_it_has_passed(cx):
+    east, west = Site(cx, "east"), Site(cx, "west")
+    west.link_to(east, throttle="4KiB")
+    start(east)
+    backups = Backups(east, Directory(east))
+    east.write(east.topic(name="changelog", configs=COMPACT), ("first", "a"), ("victim", "saved"))
+    # The link would need a quarter of an hour for these.
+    produce_all(east.producer(batch_size=20_000), "changelog", [(str(key), os.urandom(4000).hex()) for key in range(1000)])
+    backups("create")
+    east.write("changelog", ("victim", "later"))
+    compact(east, east.broker)
+    start(west)
+    west.wait_for_state("changelog", "COPYING")
+    eventually(lambda: west.values("changelog")[1:], "the link has passed the gap")
+    lose(east)
+    east.start()
+    backups("restore")
+    west.wait_for_state("changelog", "STALE")

@@ -56,7 +56,7 @@ def a_mirror_stops_if_it_has_a_dropped_transaction(cx):
     east, west = linked(cx)
     backups, counts = Backups(east, Directory(east)), {"long": MANY, "changelog": 3, "aborted": 3, "behind": 3}
     for name in *counts, "unrestored":
-        east.topic(name=name, configs={"cleanup.policy": "compact" if name in ("changelog", "behind") else "delete"})
+        east.topic(name=name, configs={"cleanup.policy": "delete" if name == "long" else "compact"})
     producers = {name: open_before(east, name, count) for name, count in counts.items()}
     backups("create")
     for name in "long", "changelog", "aborted":
@@ -98,6 +98,24 @@ def the_automatic_restore_of_a_journal_stops_such_a_mirror_too(cx):
     east.start()
     west.wait_for_state("changelog", "DIVERGED")
     equal(notes(east, "changelog"), "0:1")
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_reversal_copies_a_restored_topic_again_that_lacks_a_transaction(cx):
+    east, west = linked(cx, both_ways=True)
+    backups, producer = Backups(east, Directory(east)), open_before(east, east.topic(name="orders"), 3)
+    backups("create")
+    hold_readers(east, "orders")
+    producer.commit_transaction(60)
+    eventually(lambda: len(west.values("orders")) == 5, "the link has copied the transaction")
+    lose(east)
+    west.link("failover", "orders", "--yes")
+    east.start()
+    backups("restore")
+    reverse = ("reverse", "orders", "--yes", "--config", east.directory / "chronik.toml")
+    eventually(lambda: east.link(*reverse, code=None).code == commands.DONE, "the opened topic knows its restored source")
+    eventually(lambda: east.values("orders") == west.values("orders"), east.status)
 
 
 @breadth

@@ -323,14 +323,24 @@ def a_restore_hides_no_compaction_from_an_append_table_that_was_off(cx):
     saved.check([0, 3], missed=2)
 
 
+def local_tables(cx):
+    """Starts a node with a journal. Without `[tier]`, its tables lie in the data directory."""
+    journal = Journal(cx, Directory(cx), restore_if_empty=True)
+    journal.owner.tables["backup"]["url"] = journal.owner.tables.pop("tier")["url"]
+    return journal.start()
+
+
+def recover(cx, journal):
+    journal.wait()
+    destroy(cx, journal.nodes)
+    journal.start()
+
+
 @breadth
 @table_case
 def a_recovery_reports_the_lost_tables_whose_history_has_left_older_rows(cx):
-    journal = Journal(cx, Directory(cx), restore_if_empty=True)
+    journal = local_tables(cx)
     node = journal.owner
-    # Without `[tier]`, the tables lie in the data directory.
-    node.tables["backup"]["url"] = node.tables.pop("tier")["url"]
-    journal.start()
     for name in "recreated", "off", "compacted", "plain":
         tables.send(cx, cx.topic(name=name, configs=TABLE), [("key", value) for value in "abc"])
         tables.until(node, name, rows=3)
@@ -342,9 +352,24 @@ def a_recovery_reports_the_lost_tables_whose_history_has_left_older_rows(cx):
     tables.until(node, "recreated", rows=7)
     for policy in "compact", "delete":
         commands.run(cx, "topic", "set", "compacted", f"cleanup.policy={policy}")
-    journal.wait()
-    destroy(cx, [node])
-    journal.start()
+    recover(cx, journal)
     tables.until(node, "plain", state="running", rows=3)
     for name in "recreated", "off", "compacted":
-        eventually(lambda name=name: name in commands.run(cx, "cluster", "status", code=None).out, f"the status names {name}")
+        await_missing_file(node, name)
+
+
+def await_missing_file(node, name):
+    eventually(lambda: "missing" in (tables.status(node, name).get("reason") or ""), lambda: tables.status(node, name), 60)
+
+
+@breadth
+@table_case
+def the_only_table_can_be_rebuilt_after_the_loss_of_its_data_directory(cx):
+    journal = local_tables(cx)
+    produce_lines(cx, topic := cx.topic(configs=TABLE), "a", "b")
+    tables.until(journal.owner, topic, rows=2)
+    delete_before(cx, topic, 1)
+    recover(cx, journal)
+    await_missing_file(journal.owner, topic)
+    commands.run(cx, "table", "rebuild", topic, "--yes", "--http", f"http://127.0.0.1:{journal.owner.http_port}", bootstrap=False)
+    tables.until(journal.owner, topic, state="running", rows=1)

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::messages::metadata_request::MetadataRequestTopic;
-use chronik_client::messages::{HeartbeatRequest, MetadataRequest};
+use chronik_client::messages::{ApiVersionsRequest, HeartbeatRequest, MetadataRequest};
 use chronik_client::{Cluster, ErrorCode, To, Versions, message};
 use chronik_operations::acls::known_acl;
-use chronik_operations::{finalized_level, refusal};
+use chronik_operations::refusal;
 use chronik_state::access::acl::{Acl, Acls, Operation, Permission, Resource};
+use chronik_state::metadata::CHRONIK_VERSION;
 use chronik_tier::backup::{Contents, Group, Topic};
 
 use crate::error::Error;
@@ -62,12 +63,24 @@ async fn check_acls(cluster: &Cluster, contents: &Contents, rights: Rights) -> R
     let known = known.ok_or_else(|| refuse(ErrorCode::InvalidRequest, "One has an unknown type or operation."))?;
     known.iter().try_for_each(Acl::validate).map_err(|error| refuse(ErrorCode::InvalidRequest, &error.to_string()))?;
     if known.iter().any(Acl::is_denial_of_group)
-        && finalized_level(cluster).await?.is_some_and(|level| level < GROUP_DENIALS_LEVEL)
+        && level(cluster).await?.is_some_and(|level| level < GROUP_DENIALS_LEVEL)
     {
         let why = "A Deny ACL for a group needs chronik.version 13. Run: chronik-server cluster upgrade";
         return Err(refuse(ErrorCode::UnsupportedVersion, why));
     }
     Ok(())
+}
+
+async fn level(cluster: &Cluster) -> Result<Option<i16>, Error> {
+    let request = message!(ApiVersionsRequest {
+        client_software_name: "chronik-server".into(),
+        client_software_version: env!("CARGO_PKG_VERSION").into()
+    });
+    let features = cluster.ask(To::Any, &request, Versions::new(3, 4), |_| 0).await?.finalized_features;
+    Ok(features
+        .iter()
+        .find(|feature| feature.name.as_str() == CHRONIK_VERSION)
+        .map(|feature| feature.max_version_level))
 }
 
 /// A heartbeat without a member needs the same right as a commit, and changes nothing. Every node checks that right first.

@@ -78,6 +78,9 @@ struct Partition {
     earlier_reached_ms: Option<i64>,
     #[prost(bool, tag = "12")]
     is_doubted: bool,
+    /// From level 14 on.
+    #[prost(bool, tag = "13")]
+    has_open_gaps: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -194,6 +197,7 @@ impl From<&state::MirrorPartition> for Partition {
             missed_until: partition.missed_until,
             is_stale: partition.is_stale,
             is_doubted: partition.is_doubted,
+            has_open_gaps: partition.has_open_gaps,
             complete_ms: partition.complete_ms,
             earlier_reached_ms: partition.earlier_reached_ms,
             opened_epoch: partition.opened_epoch,
@@ -219,6 +223,7 @@ impl From<Partition> for state::MirrorPartition {
             missed_until: partition.missed_until,
             is_stale: partition.is_stale,
             is_doubted: partition.is_doubted,
+            has_open_gaps: partition.has_open_gaps,
             complete_ms: partition.complete_ms,
             earlier_reached_ms: partition.earlier_reached_ms,
             opened_epoch: partition.opened_epoch,
@@ -250,6 +255,7 @@ mod tests {
             missed_until: 5,
             is_stale: true,
             is_doubted: true,
+            has_open_gaps: true,
             complete_ms: 6,
             earlier_reached_ms: Some(0),
             opened_epoch: Some(0),

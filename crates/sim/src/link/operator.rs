@@ -135,6 +135,7 @@ impl World {
                 is_rewritten: self.is_compacted,
                 has_transactions_in_tail: own.stable_end(own.end()) < own.end()
                     || tail.into_iter().any(|offset| own.at(offset).is_marker()),
+                first_dropped_offset: None,
             };
             let plan = plan_reversal(opened, &former);
             let committed_end = partition.committed.end();

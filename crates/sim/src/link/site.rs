@@ -178,6 +178,7 @@ impl Site {
                 own.truncate(end);
             }
             replica.copier = role.filter(|(leader, _)| *leader == node).map(|(_, epoch)| Copier::new(epoch));
+            replica.copier.iter_mut().for_each(|copier| copier.on_level(LevelRange::OURS.max));
             (replica.epoch, replica.response) = (role.map(|(_, epoch)| epoch), None);
             if replica.copier.is_some() && !self.is_kafka && !partition.was_unclean {
                 own.start = own.start.max(partition.deleted_until.min(own.shared_end(&partition.committed)));

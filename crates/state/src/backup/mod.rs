@@ -37,7 +37,7 @@ use crate::metadata::configs::ConfigMap;
 use crate::metadata::{Image, MetadataError, topic_name};
 
 pub use lineage::{LINEAGE_CONFIG, Lineage};
-pub use open_transactions::{DroppedRecords, OPEN_TRANSACTIONS_CONFIG, OpenTransactions};
+pub use open_transactions::{DroppedSearch, OPEN_TRANSACTIONS_CONFIG, OpenTransactions};
 
 /// The config of a topic whose restore is not complete. Its value names the restore.
 pub const RESTORE_CONFIG: &str = "chronik.restore.unfinished";

@@ -17,45 +17,23 @@ use crate::metadata::{Image, MetadataError};
 
 /// The config that stores [`OpenTransactions`]. It needs level 14.
 pub const OPEN_TRANSACTIONS_CONFIG: &str = "chronik.restore.open.transactions";
-/// Without the notes of a restore, a mirror compares so many of its last offsets.
-const UNNOTED_OFFSETS: Offset = 4096;
+const LEVEL: i16 = 14;
 
 /// The first offset of a dropped transaction, by partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OpenTransactions(BTreeMap<usize, Offset>);
 
-/// How a mirror learns whether it has records of a dropped transaction.
+/// The part of a mirror in which a record that its source lacks counts as dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DroppedRecords {
-    None,
-    /// It has some if the source lacks one of its records from this offset on.
-    CompareFrom(Offset),
-    /// It has passed this offset, and compaction leaves gaps that look the same.
-    AssumedFrom(Offset),
-}
-
-impl DroppedRecords {
-    /// Judges a mirror partition that ends at `end_offset`. `noted` is `None` if the source can tell nothing about its records.
-    pub fn of(
-        noted: Option<&OpenTransactions>,
-        partition: usize,
-        end_offset: Offset,
-        may_be_compacted: bool,
-    ) -> DroppedRecords {
-        let first_offset = noted.map(|noted| noted.first_offset(partition).filter(|first| *first < end_offset));
-        match (first_offset, may_be_compacted) {
-            (Some(None), _) | (None, true) => DroppedRecords::None,
-            (Some(Some(first)), true) => DroppedRecords::AssumedFrom(first),
-            (Some(Some(first)), false) => DroppedRecords::CompareFrom(first),
-            (None, false) => DroppedRecords::CompareFrom(end_offset.saturating_sub(UNNOTED_OFFSETS)),
-        }
-    }
+pub enum DroppedSearch {
+    Nowhere,
+    /// All records from this offset on. A gap of compaction counts too, because it looks the same.
+    From(Offset),
+    /// Samples of the last records, because a restore below level 14 notes nothing.
+    NearTheEnd,
 }
 
 impl OpenTransactions {
-    /// The level of `chronik.version` from which a restore notes them.
-    pub const LEVEL: i16 = 14;
-
     /// Returns those that the restore of a topic has noted.
     pub fn of(configs: &ConfigMap) -> OpenTransactions {
         configs.get(OPEN_TRANSACTIONS_CONFIG).and_then(|value| OpenTransactions::parse(value)).unwrap_or_default()
@@ -76,6 +54,15 @@ impl OpenTransactions {
     pub fn to_config(&self) -> Option<String> {
         let entries = Vec::from_iter(self.0.iter().map(|(partition, offset)| format!("{partition}:{offset}")));
         Some(entries.join(",")).filter(|value| value.len() <= VALUE_BYTES_MAX)
+    }
+
+    /// Chooses the search in the mirror of a partition, which ends at `end_offset`.
+    pub fn search(&self, partition: usize, end_offset: Offset, may_be_compacted: bool) -> DroppedSearch {
+        match self.first_offset(partition) {
+            Some(first) if first < end_offset => DroppedSearch::From(first),
+            None if !may_be_compacted => DroppedSearch::NearTheEnd,
+            _ => DroppedSearch::Nowhere,
+        }
     }
 
     fn parse(value: &str) -> Option<OpenTransactions> {
@@ -101,7 +88,7 @@ pub(super) fn check_config(image: &Image, topic: &str, configs: &ConfigMap) -> R
         return Ok(());
     } else if !configs.contains_key(RESTORE_CONFIG) || OpenTransactions::parse(value).is_none() {
         format!("Only a restore sets {OPEN_TRANSACTIONS_CONFIG}.")
-    } else if image.chronik_version() < OpenTransactions::LEVEL {
+    } else if image.chronik_version() < LEVEL {
         format!(
             "{OPEN_TRANSACTIONS_CONFIG} needs chronik.version 14. Upgrade all nodes, then run: chronik-server cluster upgrade"
         )
@@ -130,10 +117,8 @@ mod tests {
     #[test]
     fn only_a_mirror_beyond_the_first_offset_can_have_dropped_records() {
         let open = OpenTransactions::parse("0:7").unwrap();
-        let judge =
-            |noted, partition, end| [false, true].map(|compacted| DroppedRecords::of(noted, partition, end, compacted));
-        assert_eq!([judge(Some(&open), 0, 7), judge(Some(&open), 1, 99)], [[DroppedRecords::None; 2]; 2]);
-        assert_eq!(judge(Some(&open), 0, 9000), [DroppedRecords::CompareFrom(7), DroppedRecords::AssumedFrom(7)]);
-        assert_eq!(judge(None, 0, 5000), [DroppedRecords::CompareFrom(904), DroppedRecords::None]);
+        let search = |partition, end| [false, true].map(|is_compacted| open.search(partition, end, is_compacted));
+        assert_eq!([search(0, 7), search(0, 8)], [[DroppedSearch::Nowhere; 2], [DroppedSearch::From(7); 2]]);
+        assert_eq!(search(1, 8), [DroppedSearch::NearTheEnd, DroppedSearch::Nowhere]);
     }
 }

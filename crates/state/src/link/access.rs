@@ -183,8 +183,8 @@ fn sync_acls(
             ));
         } else if acl.permission == Permission::Allow && covers(acl, &authority.diverged) {
             decision.reply.push(format!(
-                "the source's ACL `{acl}` is left out while it applies to a diverged mirror, which may have records from after its \
-                 revocation; add it here, or remove it there"
+                "the source's ACL `{acl}` is left out while it applies to a mirror that may have records which its source has \
+                 lost; add it here, or remove it there"
             ));
         } else if !covers(acl, &authority.opened) {
             changes.push((acl, true));

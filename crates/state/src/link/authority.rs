@@ -5,6 +5,7 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::access::acl::{Acl, PatternType, ResourceType, WILDCARD};
+use crate::ids::LogId;
 use crate::metadata::Image;
 
 const MOVED: &str = "moved:";
@@ -57,7 +58,7 @@ pub(super) fn covers(acl: &Acl, topics: &BTreeSet<&str>) -> bool {
 #[derive(Default)]
 pub(super) struct Authority<'a> {
     pub(super) mirrors: BTreeSet<&'a str>,
-    /// The mirrors that have records which their source has lost.
+    /// The mirrors of all links that have records which their source has lost, or that have yet to be compared with it.
     pub(super) diverged: BTreeSet<&'a str>,
     pub(super) opened: BTreeSet<&'a str>,
     /// The topics that accept producers here, including the opened ones.
@@ -75,11 +76,16 @@ impl<'a> Authority<'a> {
                 Some(mirror) if mirror.phase.is_open() => _ = authority.opened.insert(name),
                 Some(mirror) => {
                     authority.mirrors.insert(name);
-                    authority.diverged.extend(image.has_diverged(topic.id).then_some(name));
                     authority.source_prefixes.extend(mirror.source.topic.strip_suffix(name));
                 }
                 None => {}
             }
+            let may_differ = |(partition, _): (&i32, _)| {
+                let stored = image.links().partition(LogId { topic: topic.id, partition: *partition });
+                stored.is_doubted || stored.diverged_at.is_some()
+            };
+            let is_diverged = topic.mirror_link().is_some() && topic.partitions.iter().any(may_differ);
+            authority.diverged.extend(is_diverged.then_some(name));
             authority.writable.extend((topic.mirror_link().is_none() && !topic.is_internal()).then_some(name));
         }
         authority

@@ -65,7 +65,7 @@ pub struct SourceBatch {
     pub leader_epoch: LeaderEpoch,
     /// It has records, and is neither aborted nor a marker.
     pub is_kept: bool,
-    /// It has fewer records than offsets.
+    /// It has fewer records than offsets, and stands for more than markers and aborted records.
     pub is_thinned: bool,
 }
 
@@ -131,6 +131,10 @@ pub struct Copier {
     /// A high watermark of the source that the copy has not reached, and its time.
     target: Option<(Offset, TimestampMs)>,
     retention: RetentionWatch,
+    /// An earlier metadata leader would drop [`MirrorPartition::has_open_gaps`], and the copy would wait for it in vain.
+    stores_open_gaps: bool,
+    /// The records that have caused the passed gaps lie before this offset.
+    gaps_closed_at: Option<Offset>,
 }
 
 impl Copier {
@@ -145,7 +149,14 @@ impl Copier {
             reached_ms: 0,
             target: None,
             retention: RetentionWatch::default(),
+            stores_open_gaps: false,
+            gaps_closed_at: None,
         }
+    }
+
+    /// Takes the present level of this cluster's `chronik.version`.
+    pub fn on_level(&mut self, level: i16) {
+        self.stores_open_gaps = level >= 14;
     }
 
     /// Returns the local leader epoch, in which all appends and reports are made.
@@ -270,7 +281,13 @@ impl Copier {
         let reached_ms = self.reached_ms(&next);
         let complete_ms = next.complete_ms.max(self.empty_ms).max(reached_ms).max(1);
         // A first copy meets gaps of any age, so they are no sign of compaction during a pause.
-        let pause_ms_max = if reached_ms == 0 { i64::MAX } else { UNWATCHED_MS_MAX };
+        let pause_ms_max = match stored.is_doubted {
+            _ if reached_ms == 0 => i64::MAX,
+            // A restore forgets the tombstones that have expired, however quick it is.
+            true => -1,
+            false => UNWATCHED_MS_MAX,
+        };
+        self.note_gaps(&mut next, log, fetched, layout.shows_compaction && tombstones_ms.is_some());
         let lowest_ms = self.retention.note(tombstones_ms, complete_ms, pause_ms_max, now_ms);
         let kept_ms = if fetched.expiry.is_some() { tombstones_ms } else { lowest_ms };
         let is_late = kept_ms.is_some_and(|kept_ms| now_ms.saturating_sub(complete_ms) > kept_ms);
@@ -294,6 +311,15 @@ impl Copier {
             return Plan::Commit(self.propose(next));
         }
         Plan::Append(layout.writes)
+    }
+
+    fn note_gaps(&mut self, next: &mut MirrorPartition, log: LocalLog, fetched: Fetched<'_>, passes_gap: bool) {
+        if passes_gap {
+            self.gaps_closed_at = Some(fetched.high_watermark);
+            next.has_open_gaps |= self.stores_open_gaps;
+        } else if next.has_open_gaps {
+            next.has_open_gaps = log.high_watermark < *self.gaps_closed_at.get_or_insert(fetched.high_watermark);
+        }
     }
 
     fn forget_times_ahead(&mut self, now_ms: TimestampMs) {

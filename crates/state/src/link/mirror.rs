@@ -124,6 +124,9 @@ pub struct MirrorPartition {
     /// The source was restored, or had diverged, and has not shown since that it continues the copy. It cannot once it has
     /// deleted all copied offsets: it then gives its log start as the end of each old epoch.
     pub is_doubted: bool,
+    /// The copy has passed a gap of compaction, and may lack the later record that has caused it. A restore of the source may drop
+    /// that record, and fill the gap. It is set from level 14 on.
+    pub has_open_gaps: bool,
     /// The offsets that the source deleted before they were copied, since the last `link resume`.
     pub missed_offsets: i64,
     /// The end of the last run of such offsets.
@@ -221,6 +224,7 @@ impl Links {
             missed_offsets: 0,
             missed_until: 0,
             is_doubted: false,
+            has_open_gaps: false,
             is_stale: false,
             complete_ms: 0,
             earlier_reached_ms: None,

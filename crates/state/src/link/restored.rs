@@ -192,7 +192,8 @@ impl Controller {
                 let has_copied = !mirror.phase.is_open() && stored.marks.iter().any(|mark| mark.has_batches);
                 let is_unrestored = lineage.last_epoch(0).is_some() && lineage.last_epoch(*index as usize).is_none();
                 let diverged_at = stored.diverged_at.or((has_copied && is_unrestored).then_some(0));
-                let is_stale = stored.is_stale || (has_copied && lacks_records);
+                let has_passed_records = stored.has_open_gaps && !mirror.phase.is_open();
+                let is_stale = stored.is_stale || (has_copied && lacks_records) || has_passed_records;
                 let (revision, is_doubted) =
                     (stored.revision + 1, !mirror.phase.is_open() && !stored.marks.is_empty() && diverged_at.is_none());
                 records.push(partition_record(

@@ -30,6 +30,8 @@ pub struct FormerPartition {
     pub is_rewritten: bool,
     /// A transaction is open, or a marker stands at or after the end of the copied records.
     pub has_transactions_in_tail: bool,
+    /// The first offset of a transaction that its restore has dropped.
+    pub first_dropped_offset: Option<Offset>,
 }
 
 /// The result for one partition.
@@ -61,7 +63,10 @@ pub fn plan_reversal(opened: Option<OpenedPartition>, former: &FormerPartition) 
     let cannot_truncate = offset < end && former.is_rewritten && upheld(Rule::RewrittenLogsAreCopiedAgain);
     // A truncation that takes a marker would leave its transaction open for ever.
     let splits_transaction = former.has_transactions_in_tail && upheld(Rule::SplitTransactionsAreCopiedAgain);
-    if cannot_truncate || splits_transaction || !(start..=end).contains(&offset) {
+    // A mark with batches shows that the records were copied from the restored topic itself.
+    let lacks_transaction =
+        former.first_dropped_offset.is_some_and(|first| first < offset) && mark.is_some_and(|mark| !mark.has_batches);
+    if cannot_truncate || splits_transaction || lacks_transaction || !(start..=end).contains(&offset) {
         return copied_again(offset);
     }
     let kept = Kept { offset, source_epoch: copied.epoch, leader_epoch: former.leader_epoch };

@@ -16,7 +16,7 @@
 //!   level 11           several data directories, continuous backup, and tables
 //!   level 12           restored mirrors and tables, keys that move in tables, and the room of a broker
 //!   level 13           replication by request, dead letters, groups in ACLs, and limits for teams
-//!   level 14           the transactions that a restore has dropped, and the mark of a table's older rows
+//!   level 14           the transactions that a restore has dropped, a table's older rows, and a mirror's open gaps
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 

@@ -87,7 +87,8 @@ pub struct Progress {
     pub lacked_offsets: u64,
     /// By partition: the log start offset at which the table has begun, or to which it had to go on.
     pub passed_ends: Vec<Offset>,
-    /// By partition, in an append table: the end of the last offsets that compaction had left without records.
+    /// By partition: the end of the last offsets that compaction had left without records. An upsert table forgets it when it has
+    /// caught up.
     pub compacted_ends: Vec<Offset>,
     /// By partition, in a mirror.
     pub last_records: BTreeMap<i32, LastRecord>,

@@ -133,17 +133,25 @@ impl Progress {
         }
     }
 
-    /// Notes that compaction has removed records before `end`. An upsert table needs none of them.
+    /// Notes that compaction has removed records before `end`.
     pub fn pass_compacted(&mut self, partition: usize, end: Offset) {
-        if !self.mode.is_upsert() {
-            self.compacted_ends.resize(self.compacted_ends.len().max(partition + 1), 0);
-            self.compacted_ends[partition] = end;
+        self.compacted_ends.resize(self.compacted_ends.len().max(partition + 1), 0);
+        self.compacted_ends[partition] = end;
+    }
+
+    /// Notes that the table has read all partitions to their ends. An upsert table then has the records that replaced the removed ones.
+    pub fn close_gaps(&mut self) {
+        if self.mode.is_upsert() {
+            self.compacted_ends.clear();
         }
     }
 
-    /// Notes that the table is about to follow a restore without compaction, which may have the records that compaction removed.
-    pub fn undo_compaction(&mut self) {
-        self.passed_ends = highest(&self.passed_ends, &mem::take(&mut self.compacted_ends));
+    /// Notes that the table is about to follow a restore, which may have the records that compaction removed. An upsert table needs
+    /// them also if the topic `is_compacted` again, because the restore may have dropped their replacements.
+    pub fn undo_compaction(&mut self, is_compacted: bool) {
+        if !is_compacted || self.mode.is_upsert() {
+            self.passed_ends = highest(&self.passed_ends, &mem::take(&mut self.compacted_ends));
+        }
     }
 
     /// See [`Origin::has_holes`].

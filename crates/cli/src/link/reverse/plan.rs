@@ -10,6 +10,7 @@ use chronik_config::{Code, Problem};
 use chronik_operations::configs::{TOPIC, describe};
 use chronik_operations::epochs::{self, Question};
 use chronik_operations::{OperationError, offsets, patiently};
+use chronik_state::backup::OpenTransactions;
 use chronik_state::link::{
     self, FormerPartition, Mark, MirrorPartition, OpenedPartition, READ_ONLY_CONFIG, plan_reversal,
 };
@@ -162,7 +163,7 @@ async fn plan_partitions(
     let marked = epoch_ends(cluster, topic, |index| Some(opened.get(&index)?.mark?.source_epoch)).await?;
     let starts = log_starts(cluster, topic).await?;
     let ends = epoch_ends(cluster, topic, |index| Some(topic.partition(index)?.leader_epoch)).await?;
-    let mut formers = BTreeMap::new();
+    let (dropped_transactions, mut formers) = (OpenTransactions::of(&configs), BTreeMap::new());
     for partition in &topic.partitions {
         let (start, end) = starts.get(&partition.index).zip(ends.get(&partition.index)).ok_or_else(changing)?;
         let former = FormerPartition {
@@ -171,6 +172,7 @@ async fn plan_partitions(
             marked: marked.get(&partition.index).copied(),
             is_rewritten: is_compacted(&configs) || is_tiered(&configs),
             has_transactions_in_tail: false,
+            first_dropped_offset: dropped_transactions.first_offset(partition.index as usize),
         };
         formers.insert(partition.index, former);
     }

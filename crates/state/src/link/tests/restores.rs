@@ -134,6 +134,56 @@ fn a_mirror_keeps_the_records_that_its_doubted_source_can_no_longer_compare() {
     }
 }
 
+/// Gives the copy of a compacted topic, which ends at `end_offset`, one batch from a source that ends at 20.
+fn fetch_batch(copier: &mut Copier, stored: &mut MirrorPartition, end_offset: i64, offsets: core::ops::Range<i64>) {
+    let batches = [SourceBatch { offsets, leader_epoch: 0, is_kept: true, is_thinned: false }];
+    let fetched = Fetched {
+        offset: end_offset,
+        source_epoch: 0,
+        requested_ms: 10,
+        log_start_offset: 0,
+        high_watermark: 20,
+        batches: &batches,
+        expiry: None,
+    };
+    if let Plan::Commit(next) = copier.on_fetched(stored, log_until(end_offset), fetched, Some(1000), 10) {
+        *stored = next;
+    }
+}
+
+#[test]
+fn a_mirror_is_stale_after_a_restore_if_it_has_passed_a_gap_without_the_record_that_caused_it() {
+    let mut east = restoring("new east", &Lineage::new("east", SOURCE));
+    open(&mut east);
+    let log = LogId { topic: MIRROR, partition: 0 };
+    let is_stale = |stored: &MirrorPartition| {
+        let mut west = with_mirror();
+        west.apply(&Record::Link(LinkRecord::Partition { log, partition: Some(stored.clone()) }));
+        sync_with(&mut west, &east);
+        west.image().links().partition(log).is_stale
+    };
+    for (level, expected) in [(14, [false, true, true, false]), (13, [false; 4])] {
+        let mut stored = MirrorPartition::default();
+        let found = [(0, 0..2), (2, 3..5), (5, 5..20), (20, 20..20)].map(|(end_offset, offsets)| {
+            let mut new_leader = Copier::new(0);
+            new_leader.on_level(level);
+            fetch_batch(&mut new_leader, &mut stored, end_offset, offsets);
+            is_stale(&stored)
+        });
+        assert_eq!(found, expected);
+    }
+}
+
+#[test]
+fn an_unread_gap_of_a_restored_source_is_stale_after_the_shortest_pause() {
+    let is_stale = |is_doubted| {
+        let mut stored = MirrorPartition { complete_ms: 9, is_doubted, ..MirrorPartition::default() };
+        fetch_batch(&mut Copier::new(0), &mut stored, 2, 3..5);
+        stored.is_stale
+    };
+    assert_eq!([false, true].map(is_stale), [false, true]);
+}
+
 #[test]
 fn a_mirror_that_was_ever_compacted_is_stale_after_a_restore_without_compaction() {
     let is_stale = |policies: &[&str]| {
@@ -241,11 +291,13 @@ fn a_restored_source_widens_no_access_until_an_operator_agrees() {
         assert_eq!(round(&mut west, "new east", &[&kept, &revoked, &granted]), (2, [true, false, true, true]));
     }
 
-    let (mut diverged, log) = (west.clone(), LogId { topic: MIRROR, partition: 1 });
-    let partition = Some(MirrorPartition { diverged_at: Some(3), ..MirrorPartition::default() });
-    round(&mut diverged, "new east", &[&kept]);
-    diverged.apply(&Record::Link(LinkRecord::Partition { log, partition }));
-    assert_eq!(round(&mut diverged, "new east", &[&kept, &revoked, &denial]), (1, [true, false, false, true]));
+    for (diverged_at, is_doubted) in [(Some(3), false), (None, true)] {
+        let (mut diverged, log) = (west.clone(), LogId { topic: MIRROR, partition: 1 });
+        let partition = Some(MirrorPartition { diverged_at, is_doubted, ..MirrorPartition::default() });
+        round(&mut diverged, "new east", &[&kept]);
+        diverged.apply(&Record::Link(LinkRecord::Partition { log, partition }));
+        assert_eq!(round(&mut diverged, "new east", &[&kept, &revoked, &denial]), (1, [true, false, false, true]));
+    }
 
     let mut agreeing = west.clone();
     apply(&mut agreeing, &[Record::Acl(revoked.clone()), Record::RemoveAcl(denial.clone())]);
