@@ -96,7 +96,7 @@ impl<'a> Batches<'a> {
         let later = &self.valid[self.valid.partition_point(|batch| batch.last_offset() < offsets.start)..];
         let covered = later.iter().take_while(|batch| batch.base_offset() < offsets.end);
         let time_ms = covered.clone().map(|batch| batch.max_timestamp()).max().unwrap_or(-1);
-        let whole = covered.filter(|batch| !batch.is_compacted());
+        let whole = covered.filter(|batch| batch.is_marker_filler() || !batch.is_compacted());
         let skipped: i64 =
             whole.map(|batch| offsets.end.min(batch.last_offset() + 1) - offsets.start.max(batch.base_offset())).sum();
         let filler = if skipped == offsets.end - offsets.start { marker_filler } else { dated_filler };
@@ -190,6 +190,12 @@ mod tests {
         let batches = Batches::read(&bytes, 0, Vec::new(), 100);
         let says_so = |offsets| batches.fillers(offsets, 0).next().unwrap().as_valid().is_marker_filler();
         assert_eq!([0..3, 1..3, 0..4, 3..4].map(says_so), [true, true, false, false]);
+        let of_a_mirror = [marker_filler, dated_filler].map(|filler| {
+            let filler = filler(BatchBounds { base_offset: 0, last_offset: 2, epoch: 0 }, 70);
+            let batches = Batches::read(filler.bytes(), 0, Vec::new(), 100);
+            (batches.described[0].is_thinned, batches.fillers(0..3, 0).next().unwrap().as_valid().is_marker_filler())
+        });
+        assert_eq!(of_a_mirror, [(false, true), (true, false)]);
     }
 
     #[test]

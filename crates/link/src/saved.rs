@@ -78,6 +78,7 @@ fn hash_without_progress(image: &Image, record: &Record, hasher: &mut DefaultHas
         }
         Record::Table(TableRecord { name, table: Some(table) }) if image.tables().is_enabled(name) => {
             (name, table.id, table.phase as u8, table.acknowledged_offsets, table.head.topic_id.0).hash(hasher);
+            table.has_older_rows.hash(hasher);
         }
         record => encoded(record).hash(hasher),
     }

@@ -526,7 +526,7 @@ def a_mirror_is_stale_if_a_restore_fills_a_gap_that_it_has_passed(cx):
     compact(east, east.broker)
     start(west)
     west.wait_for_state("changelog", "COPYING")
-    eventually(lambda: west.values("changelog")[1:], "the link has passed the gap")
+    eventually(lambda: (west.bounds("changelog") or [(0, 0)])[0][1] > 2, "the link has passed the gap")
     lose(east)
     east.start()
     backups("restore")

@@ -103,7 +103,7 @@ def the_automatic_restore_of_a_journal_stops_such_a_mirror_too(cx):
 @breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def a_reversal_copies_a_restored_topic_again_that_lacks_a_transaction(cx):
-    east, west = linked(cx, both_ways=True)
+    east, west = linked(cx)
     backups, producer = Backups(east, Directory(east)), open_before(east, east.topic(name="orders"), 3)
     backups("create")
     hold_readers(east, "orders")
@@ -113,6 +113,7 @@ def a_reversal_copies_a_restored_topic_again_that_lacks_a_transaction(cx):
     west.link("failover", "orders", "--yes")
     east.start()
     backups("restore")
+    east.link_to(west).restart()
     reverse = ("reverse", "orders", "--yes", "--config", east.directory / "chronik.toml")
     eventually(lambda: east.link(*reverse, code=None).code == commands.DONE, "the opened topic knows its restored source")
     eventually(lambda: east.values("orders") == west.values("orders"), east.status)

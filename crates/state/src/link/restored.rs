@@ -193,9 +193,10 @@ impl Controller {
                 let is_unrestored = lineage.last_epoch(0).is_some() && lineage.last_epoch(*index as usize).is_none();
                 let diverged_at = stored.diverged_at.or((has_copied && is_unrestored).then_some(0));
                 let has_passed_records = stored.has_open_gaps && !mirror.phase.is_open();
-                let is_stale = stored.is_stale || (has_copied && lacks_records) || has_passed_records;
-                let (revision, is_doubted) =
-                    (stored.revision + 1, !mirror.phase.is_open() && !stored.marks.is_empty() && diverged_at.is_none());
+                let is_stale = stored.is_stale || (lacks_records && !stored.marks.is_empty()) || has_passed_records;
+                // No fetch would end the doubt about a partition that the source lacks.
+                let is_fetched = !mirror.phase.is_open() && diverged_at.is_none() && !is_unrestored;
+                let (revision, is_doubted) = (stored.revision + 1, is_fetched && !stored.marks.is_empty());
                 records.push(partition_record(
                     log,
                     MirrorPartition { revision, marks, diverged_at, is_doubted, is_stale, ..stored.clone() },
