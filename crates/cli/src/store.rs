@@ -39,7 +39,7 @@ pub(crate) fn check_online(config: Option<&StoreConfig>, has_journal: bool) -> E
 /// Reads the end of the journal that `backup.restore_from` names. It writes nothing.
 pub(crate) fn check_source(config: &StoreConfig) -> Exit {
     block_on(Box::pin(async {
-        chronik_backup::takeover::borrow(&Repository { store: Store::open(config)? }).await?;
+        chronik_backup::takeover::borrow(&Repository::new(Store::open(config)?)).await?;
         print::out(&format!("{}: journal: ok\n", config.location));
         Ok(Exit::Done)
     }))

@@ -172,7 +172,7 @@ impl Move<'_> {
         let config = place.store_config(&self.journal.config.store)?;
         let store = Store::open(&config).map_err(|error| error.to_string())?.with_patience(STORE_PATIENCE);
         let found =
-            successor::name(&Repository { store }, &self.journal.node.cluster_id, self.known_ms, &self.url).await;
+            successor::name(&Repository::new(store), &self.journal.node.cluster_id, self.known_ms, &self.url).await;
         let found = found.map_err(|error| error.to_string())?;
         match found {
             Former::Noted => info!(former = place.url, "the former journal now names the new one"),

@@ -83,7 +83,7 @@ async fn run(journal: &Journal, local: Settings) -> String {
 fn open(config: &StoreConfig) -> Result<Repository, String> {
     let store =
         Store::open(config).map_err(|error| format!("{error}\n\nFix: correct the keys of [backup] and [tier]"))?;
-    Ok(Repository { store: store.with_patience(STORE_PATIENCE) })
+    Ok(Repository::new(store.with_patience(STORE_PATIENCE)))
 }
 
 async fn write_while_leading(journal: &Journal, cluster: &Cluster, repository: &Repository) -> Infallible {

@@ -5,7 +5,7 @@ import signal
 from harness import commands
 from harness.backups import Backups, commit, destroy
 from harness.context import equal, eventually
-from harness.journal import produce_lines
+from harness.journal import Journal, produce_lines
 from harness.registry import breadth, case
 from harness.store import Directory
 
@@ -48,3 +48,16 @@ def the_configs_of_a_group_follow_its_new_name(cx):
     commands.run(cx, "setting", "unset", "--group", "billing", "consumer.session.timeout.ms")
     assert "can slow clients" in backups.run("restore", "orders", "--prefix", "copy.", "--include", "settings,quotas").error
     equal(["55000" in commands.run(cx, "setting", "list", "--group", name).out for name in ("billing", "copy.billing")], [False, True])
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_hidden_topic_is_not_called_deleted(cx):
+    journal = Journal(cx, Directory(cx))
+    journal.owner.tables["acl"] = {"enabled": True, "allow_everyone_if_no_acl_found": True}
+    journal.start()
+    produce_lines(cx, cx.topic(name="secret"), "a")
+    journal.wait()
+    commands.run(cx, "acl", "add", "--user", "owner", "--operation", "Read", "--topic", "secret")
+    said = journal.backups.run("restore", "secret", "--prefix", "copy.", code=None)
+    assert "hidden from this user" in said.error and "before the deletion" not in said.out + said.error, said

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use chronik_client::{Cluster, OffsetQuery, Topics};
+use chronik_client::{Cluster, ErrorCode, OffsetQuery, Topics};
 use chronik_operations::patterns::Patterns;
 use chronik_tier::backup::journal::{Entry, LogChange};
 use chronik_tier::backup::{Manifest, Summary, Topic};
@@ -74,12 +74,17 @@ pub(super) async fn name(
         present = Some(BTreeSet::from_iter(cluster.metadata(Topics::All).await?.topics.values().map(id_of)));
     }
     let is_present = |id: &str| present.as_ref().is_some_and(|present| present.contains(&parse_id(id)));
-    let is_gone = |id: &str| live.is_some() && !is_present(id);
     let (mut gaps, has_unread_gaps) = sources.collect(chain, point_number, &next, options).await?;
     summary.lacks.extend(gaps.extract_if(.., |gap| gap.hides_later_gaps()).map(|gap| format!("a gap: {}", gap.text)));
     let names = contents.topics.iter().map(|topic| topic.name.clone());
     let wanted = BTreeSet::from_iter(Patterns::new(&options.transfer.topics).choose(names, |_| false).names);
     let topics = Vec::from_iter(contents.topics.iter().filter(|topic| wanted.contains(&topic.name)));
+    let absent = Vec::from_iter(topics.iter().copied().filter(|topic| !is_present(&topic.id)));
+    let hidden = match live {
+        Some((cluster, _)) => Box::pin(hidden_ids(cluster, &absent, observer)).await?,
+        None => BTreeSet::new(),
+    };
+    let is_gone = |id: &str| live.is_some() && !is_present(id) && !hidden.contains(id);
     Box::pin(name_skipped(chain, &last, &wanted, observer)).await;
     let Entry { drained, undecided, .. } = last;
     let (mut unseen, mut emptied) = (Vec::new(), Vec::new());
@@ -171,6 +176,28 @@ pub(super) async fn name(
         observer.remark(&format!("warning: no later point has {line}"));
     }
     Ok(())
+}
+
+/// Returns those of the `absent` topics that ACLs hide from the user, whether they exist or not, and warns of them.
+async fn hidden_ids<'a>(
+    cluster: &Cluster,
+    absent: &[&'a Topic],
+    observer: &dyn Observer,
+) -> Result<BTreeSet<&'a str>, Error> {
+    if absent.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let names = Vec::from_iter(absent.iter().map(|topic| topic.name.as_str()));
+    let refused = cluster.metadata(Topics::Named(&names)).await?.refused;
+    let denied = ErrorCode::TopicAuthorizationFailed.code();
+    let hidden = Vec::from_iter(absent.iter().copied().filter(|topic| refused.get(&topic.name) == Some(&denied)));
+    if !hidden.is_empty() {
+        observer.remark(&harmless(&format!(
+            "warning: {}: hidden from this user by ACLs, so the restore cannot tell whether a deletion has cost records after this point",
+            listed("topic", &Vec::from_iter(hidden.iter().map(|topic| topic.name.as_str())))
+        )));
+    }
+    Ok(hidden.into_iter().map(|topic| topic.id.as_str()).collect())
 }
 
 /// Names the last point of each deleted topic of this name, newest first. Entry `before` is the last that has the newest one.

@@ -95,9 +95,7 @@ fn open(
     if let Location::Directory(path) = &config.location {
         print::problems(crate::file_modes::exposed_store(path).as_slice());
     }
-    Ok(Repository {
-        store: Store::open(&config).map_err(|error| Failure::from(error).print())?.with_patience(patience),
-    })
+    Ok(Repository::new(Store::open(&config).map_err(|error| Failure::from(error).print())?.with_patience(patience)))
 }
 
 /// Creates the directory of `--store`, but not its parents, which may be a missing mount. The first request reports a failure.

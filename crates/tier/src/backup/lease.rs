@@ -11,6 +11,7 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::BackupError;
+use super::repository::{LISTING_PAUSE, LISTINGS_MAX};
 use crate::{ErrorKind, Object, Store, StoreError};
 
 pub(super) const LEASES: &str = "backups/leases";
@@ -96,9 +97,23 @@ impl<'a> Lease<'a> {
         }
     }
 
+    /// A listing that lacks this lease may lack any other.
+    async fn list_with_own(&self) -> Result<Vec<Object>, StoreError> {
+        for _ in 0..LISTINGS_MAX {
+            let objects = self.store.list(LEASES).await?;
+            if objects.iter().any(|object| object.key == self.key) {
+                return Ok(objects);
+            }
+            sleep(LISTING_PAUSE).await;
+        }
+        let why =
+            format!("the store does not list the new lease {}, so it may hide those of other commands too", self.key);
+        Err(StoreError::new(ErrorKind::Unavailable, why))
+    }
+
     async fn check_others(&self) -> Result<(), BackupError> {
         let now_ms = self.store.head(&self.key).await?.modified_ms;
-        let objects = self.store.list(LEASES).await?;
+        let objects = self.list_with_own().await?;
         if let Some(other) = valid_keys(&objects, now_ms).find(|key| !key.starts_with(&self.prefix)) {
             return Err(BackupError::Busy(other.clone()));
         }

@@ -1,6 +1,7 @@
 //! The objects of all backups in one store. Objects of other programs are neither read nor deleted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,18 +20,24 @@ const SUMMARY_BYTES: u64 = 4096;
 /// A manifest can have many MiB.
 const PARALLEL_MANIFESTS: usize = 8;
 
-/// The listings, with a pause between them, in which a new manifest may be missing before its lease has to protect it.
-const LISTINGS_MAX: usize = 30;
-const LISTING_PAUSE: Duration = Duration::from_secs(1);
+/// The listings, with a pause between them, in which a new manifest or lease may be missing.
+pub(super) const LISTINGS_MAX: usize = 30;
+pub(super) const LISTING_PAUSE: Duration = Duration::from_secs(1);
 
 /// The sizes of chunks by their keys.
 pub type Inventory = BTreeMap<String, u64>;
 
 pub struct Repository {
     pub store: Store,
+    /// The backups that any listing has shown. A later one that omits them frees no chunk.
+    seen_ids: Mutex<BTreeSet<String>>,
 }
 
 impl Repository {
+    pub fn new(store: Store) -> Repository {
+        Repository { store, seen_ids: Mutex::default() }
+    }
+
     /// Returns the IDs of all backups, oldest first.
     pub async fn ids(&self) -> Result<Vec<String>, StoreError> {
         let mut keys = Vec::from_iter(self.store.list(MANIFESTS).await?.into_iter().map(|object| object.key));
@@ -49,6 +56,7 @@ impl Repository {
                 };
             ids.extend(is_own.then(|| name.to_owned()));
         }
+        self.seen_ids().extend(ids.iter().cloned());
         Ok(ids)
     }
 
@@ -113,7 +121,9 @@ impl Repository {
         if is_settled {
             change.settle();
         }
-        Ok(written?)
+        written?;
+        self.seen_ids().insert(manifest.summary.id.clone());
+        if is_settled { Ok(()) } else { self.check_exists(&manifest.summary.id).await }
     }
 
     pub async fn inventory(&self) -> Result<Inventory, StoreError> {
@@ -148,7 +158,15 @@ impl Repository {
     /// Returns the chunks that no backup needs, apart from the backups `ids`. Fails if another manifest cannot be read.
     pub async fn unused_without(&self, ids: &[String]) -> Result<Inventory, BackupError> {
         let mut unused = self.inventory().await?;
-        let all = self.ids().await?;
+        let mut all = BTreeSet::from_iter(self.ids().await?);
+        let unlisted = Vec::from_iter(self.seen_ids().difference(&all).cloned());
+        for id in unlisted {
+            match self.check_exists(&id).await {
+                Ok(()) => _ = all.insert(id),
+                Err(BackupError::Missing(_)) => _ = self.seen_ids().remove(&id),
+                Err(error) => return Err(error),
+            }
+        }
         let kept = all.iter().filter(|id| !ids.contains(id));
         let mut manifests = stream::iter(kept).map(|id| self.manifest(id)).buffer_unordered(PARALLEL_MANIFESTS);
         while let Some(manifest) = manifests.try_next().await? {
@@ -164,6 +182,7 @@ impl Repository {
         let unused = self.unused_without(ids).await?;
         // Manifests first, so that an interruption leaves no backup without its chunks.
         self.store.delete_all(&ids.iter().map(|id| manifest_key(id)).collect::<Vec<_>>()).await?;
+        self.seen_ids().retain(|id| !ids.contains(id));
         self.store.delete_all(&unused.keys().cloned().collect::<Vec<_>>()).await?;
         self.store.delete_unfinished(DATA, LEASE_DURATION, Chunk::is_key).await?;
         self.store.delete_unfinished(MANIFESTS, LEASE_DURATION, |key| manifest_name(key).is_some_and(is_id)).await?;
@@ -172,6 +191,10 @@ impl Repository {
             .await?;
         Journal::new(&self.store).delete_unfinished(LEASE_DURATION).await?;
         Ok(unused)
+    }
+
+    fn seen_ids(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.seen_ids.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns whether a listing has shown the manifest.

@@ -135,7 +135,7 @@ async fn creation_and_deletion_exclude_each_other_until_a_lease_expires() {
 async fn a_link_without_its_target_is_no_deleted_backup() {
     let root = tempfile::tempdir().unwrap();
     let store = Store::open(&StoreConfig::new(Location::Directory(root.path().to_owned()))).unwrap();
-    let (repository, manifests) = (Repository { store }, root.path().join("backups/manifests"));
+    let (repository, manifests) = (Repository::new(store), root.path().join("backups/manifests"));
     let link = |path: &std::path::Path| std::os::unix::fs::symlink(root.path().join("away"), path).unwrap();
     std::fs::create_dir(root.path().join("backups")).unwrap();
     link(&manifests);
@@ -175,7 +175,7 @@ async fn objects_of_other_programs_are_neither_backups_nor_leases_nor_garbage() 
         store.put(key, "text".into()).await.unwrap();
     }
     Lease::acquire(&store, Purpose::Delete).await.unwrap().release().await;
-    let repository = Repository { store };
+    let repository = Repository::new(store);
     assert!(repository.ids().await.unwrap().is_empty());
     assert_eq!(Vec::from_iter(repository.delete(&[]).await.unwrap().into_keys()), [unused]);
     assert_eq!(Vec::from_iter(repository.store.list("").await.unwrap().into_iter().map(|object| object.key)), foreign);
@@ -206,6 +206,6 @@ async fn a_deletion_takes_only_the_unfinished_files_of_its_own_keys() {
         let long_ago = std::time::SystemTime::now() - 2 * LEASE_DURATION;
         std::fs::File::create(path(key)).unwrap().set_modified(long_ago).unwrap();
     }
-    Repository { store }.delete(&[]).await.unwrap();
+    Repository::new(store).delete(&[]).await.unwrap();
     assert_eq!(Vec::from_iter(own.into_iter().chain(foreign).filter(|key| path(key).exists())), foreign);
 }

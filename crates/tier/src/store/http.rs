@@ -83,6 +83,12 @@ impl HttpService for Client {
             let (head, body) = response.into_parts();
             let page = body.bytes().await.map_err(retriable)?;
             let page = String::from_utf8_lossy(&page);
+            if let Some(why) = listing::flaw(&page) {
+                return Err(HttpError::new(
+                    HttpErrorKind::Request,
+                    StoreError::new(ErrorKind::Unavailable, why.to_owned()),
+                ));
+            }
             // Only such an account tells files from directories.
             if let Protocol::Azure(_, has_folders) = &self.protocol
                 && page.contains("<ResourceType>")

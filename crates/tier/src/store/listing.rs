@@ -1,6 +1,7 @@
-//! Removes entries of other programs from a page of a listing, before `object_store` parses it.
+//! Checks a page of a listing, and removes the entries of other programs, before `object_store` parses it.
 //!
-//! It would refuse the whole page for one key such as `a//b`, and report the folder object `a/` as the object `a`.
+//! That would take any document for an empty listing, refuse the whole page for one key such as `a//b`, and report the folder object
+//! `a/` as the object `a`.
 
 /// The entries of S3, Google and Azure, each with the element that has its key, and whether it is a directory.
 const ENTRIES: [(&str, &str, bool); 4] = [
@@ -9,6 +10,21 @@ const ENTRIES: [(&str, &str, bool); 4] = [
     ("Blob", "Name", false),
     ("BlobPrefix", "Name", true),
 ];
+
+/// Returns the reason why a successful response does not show all objects up to the next page.
+pub(super) fn flaw(page: &str) -> Option<&'static str> {
+    let mut tags = page.split('<').skip(1).filter(|tag| !tag.starts_with(['?', '!']));
+    let root = tags.next().and_then(|tag| tag.split(['>', ' ', '\t', '\r', '\n']).next()).unwrap_or_default();
+    let text_of = |name: &str| Some(page.split_once(&format!("<{name}>"))?.1.split_once('<')?.0.trim());
+    // Servers differ in the name of the root: ListBucketResult, ListObjectsV2Output, EnumerationResults.
+    if !["ListBucket", "ListObjects", "EnumerationResults"].iter().any(|part| root.contains(part)) {
+        Some("the response is no listing, and may come from a proxy")
+    } else if text_of("IsTruncated") == Some("true") && text_of("NextContinuationToken").is_none_or(str::is_empty) {
+        Some("the listing is truncated, and has no token for its next page. The store has to support ListObjectsV2")
+    } else {
+        None
+    }
+}
 
 pub(super) fn without_foreign_keys(page: &str) -> String {
     ENTRIES.iter().fold(page.to_owned(), |page, (entry, name, is_directory)| {
@@ -42,6 +58,29 @@ fn is_plain(key: &str, is_directory: bool) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_listing_that_ends_or_names_its_next_page_counts() {
+        let listing = |body: &str| {
+            format!("\u{feff}<?xml version=\"1.0\"?>\n<ListBucketResult xmlns=\"x\">{body}</ListBucketResult>")
+        };
+        let truncated = |token: &str| listing(&format!("<IsTruncated>true</IsTruncated>{token}"));
+        let next = |token: &str| truncated(&format!("<NextContinuationToken>{token}</NextContinuationToken>"));
+        for page in
+            [listing(""), listing("<IsTruncated>false</IsTruncated>"), next("t"), "<EnumerationResults/>".to_owned()]
+        {
+            assert_eq!(flaw(&page), None, "{page}");
+        }
+        let others = [
+            "",
+            "<ListAllMyBucketsResult/>",
+            "<!DOCTYPE html><html><body>List</body></html>",
+            "<Error><Code>List</Code></Error>",
+        ];
+        for page in others.map(str::to_owned).into_iter().chain([truncated(""), next("")]) {
+            assert!(flaw(&page).is_some(), "{page}");
+        }
+    }
 
     #[test]
     fn folder_objects_and_keys_that_are_no_paths_are_removed() {
