@@ -201,8 +201,11 @@ impl Fetcher {
         let questions: Vec<_> = questions.collect();
         let response = node.ask(&epochs::request(&questions), epochs::VERSIONS).await?;
         let mut reports = Vec::new();
+        // That request has only names, so a later topic or another cluster may have answered it.
+        let ids = identity::listed_ids(node, &Vec::from_iter(checks.iter().map(|((copy, _), _)| &**copy))).await?;
         let answers = questions.iter().zip(epochs::answers(&questions, &response));
-        for (((copy, _), asked), (question, mut answer)) in checks.iter().zip(answers) {
+        for (((copy, _), asked), (question, answer)) in checks.iter().zip(answers) {
+            let mut answer = answer.and_then(|end| identity::check_listed(copy, &ids).map(|()| end));
             // A partition forgets its epochs while it has an old message format.
             if matches!(answer, Ok(None)) && may_lack_epochs(node) {
                 let divergence = identity::compare(&self.link, &[&**copy]).await.remove(0);

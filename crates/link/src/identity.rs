@@ -49,10 +49,9 @@ pub(crate) async fn reject<'a>(
     answered.retain(|(copy, answer)| has_news(copy, answer));
     let (image, mut rejected) = (link.image(), Vec::<(&PartitionCopy, Verdict)>::new());
     if is_by_name {
-        let ids = listed_ids(node, &answered).await?;
-        let gone = answered.extract_if(.., |(copy, _)| !copy.has_derived_id && !ids.contains(&copy.source.topic_id));
-        let error = OperationError::NotYet("the source's leader does not list the topic".to_owned());
-        rejected.extend(gone.map(|(copy, _)| (copy, Err(error.clone()))));
+        let ids = listed_ids(node, &Vec::from_iter(answered.iter().map(|(copy, _)| *copy))).await?;
+        let gone = answered.extract_if(.., |(copy, _)| check_listed(copy, &ids).is_err());
+        rejected.extend(gone.map(|(copy, _)| (copy, Err(unlisted()))));
     }
     let (compared, mut confirmed): (Vec<Answered<'a>>, Vec<Answered<'a>>) =
         answered.into_iter().partition(|(copy, _)| copy.has_derived_id || copy.lacks_epoch(&image));
@@ -130,9 +129,22 @@ fn has_news(copy: &PartitionCopy, answer: &PartitionData) -> bool {
     }
 }
 
-async fn listed_ids(node: &mut NodeClient, answered: &[Answered<'_>]) -> Result<BTreeSet<TopicId>, OperationError> {
-    let with_ids = answered.iter().filter(|(copy, _)| !copy.has_derived_id);
-    let names: BTreeSet<&str> = with_ids.map(|(copy, _)| copy.source.topic.as_str()).collect();
+/// Fails unless the broker that has listed these `ids` may have the source of the copy.
+pub(crate) fn check_listed(copy: &PartitionCopy, ids: &BTreeSet<TopicId>) -> Result<(), OperationError> {
+    if copy.has_derived_id || ids.contains(&copy.source.topic_id) { Ok(()) } else { Err(unlisted()) }
+}
+
+fn unlisted() -> OperationError {
+    OperationError::NotYet("the source's leader does not list the topic".to_owned())
+}
+
+/// Returns the ids that a broker has under the names of the copies' sources. It asks nothing about those without an id.
+pub(crate) async fn listed_ids(
+    node: &mut NodeClient,
+    copies: &[&PartitionCopy],
+) -> Result<BTreeSet<TopicId>, OperationError> {
+    let with_ids = copies.iter().filter(|copy| !copy.has_derived_id);
+    let names: BTreeSet<&str> = with_ids.map(|copy| copy.source.topic.as_str()).collect();
     if names.is_empty() {
         return Ok(BTreeSet::new());
     }
