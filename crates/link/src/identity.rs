@@ -24,6 +24,7 @@ use futures_util::future::join_all;
 
 use crate::copy::PartitionCopy;
 use crate::link::Link;
+use crate::observation::printable;
 use crate::replacement::{self, PARALLEL_COMPARISONS, compare_partition, compare_topic};
 
 const METADATA_WITH_IDS: Versions = Versions::new(10, 12);
@@ -107,6 +108,15 @@ pub(crate) async fn find_dropped(link: &Link, copy: &PartitionCopy) -> Verdict {
         true => replacement::open_transactions(link, &copy.source).await?,
         false => OpenTransactions::default(),
     };
+    if may_be_compacted && noted == OpenTransactions::default() {
+        tracing::warn!(
+            link = link.config().name,
+            topic = printable(&copy.source.topic),
+            partition = log.partition,
+            "the compacted mirror may have a transaction that its source has dropped, if a restore has run there below \
+             chronik.version 14 or with a program before 0.21. Then compare them with `chronik-server link verify`"
+        );
+    }
     let from = match noted.search(log.partition as usize, copy.partition.log.log_end_offset(), may_be_compacted) {
         DroppedSearch::Nowhere => return Ok(None),
         DroppedSearch::From(offset) => Some(offset),

@@ -7,6 +7,7 @@ from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines
 from harness.levels import set_level, wait_for_level
 from harness.links import Site, linked, start, wait_until_equal
+from harness.node_log import wait_for_log
 from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.store import Directory
@@ -160,3 +161,47 @@ def only_a_restore_at_level_14_sets_the_notes_and_a_downgrade_drops_them(cx):
     equal(notes(cx, "noted.orders"), None)
     backups("create", "orders")
     assert "link verify" in backups.run("restore", "orders", "--prefix", "unnoted.").error
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def samples_find_a_transaction_that_a_restore_below_level_14_drops(cx):
+    east, west = linked(cx)
+    backups, names = Backups(east, Directory(east)), ("late", "whole", "unrestored")
+    for topic in names:
+        east.write(east.topic(name=topic), "plain")
+    producers = {name: transactions.producer(east, name) for name in ("first", "second", "earlier")}
+    transactions.begin(producers["earlier"], "whole", "committed")
+    producers["earlier"].commit_transaction(60)
+    transactions.begin(producers["first"], "late", "open at the point")
+    east.write("late", *["behind it"] * 300)
+    backups("create")
+    transactions.begin(producers["second"], "late", "holds the mirror at the restored end")
+    producers["first"].commit_transaction(60)
+    eventually(lambda: len(west.values("late")) == 302 and len(west.values("whole")) == 2, "the link has copied the transactions")
+    wait_until_equal(east, west, "unrestored")
+    lose(east)
+    east.start()
+    equal(set_level(east.broker, 13), None)
+    wait_for_level(east.broker, 13)
+    backups("restore", "late", "whole")
+    east.write("whole", "later")
+    wait_until_equal(east, west, "whole")
+    eventually(lambda: "DIVERGED" in west.link("status", "late", code=None).out, "the mirror stops")
+    assert "open at the point" in west.values("late")
+    west.link("resync", "late", "--yes")
+
+
+@breadth
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_compacted_mirror_says_that_it_cannot_look_for_a_dropped_transaction(cx):
+    east, west = linked(cx)
+    backups = Backups(east, Directory(east))
+    east.write(east.topic(name="changelog", configs={"cleanup.policy": "compact"}), ("key", "value"))
+    wait_until_equal(east, west, "changelog")
+    backups("create")
+    lose(east)
+    east.start()
+    backups("restore")
+    wait_for_log(west.broker, "the compacted mirror may have a transaction")
+    east.write("changelog", ("other", "value"))
+    wait_until_equal(east, west, "changelog")
