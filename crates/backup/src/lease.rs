@@ -53,21 +53,28 @@ async fn acquire<'a>(
 ) -> Result<Lease<'a>, Error> {
     let mut retries = if matches!(purpose, Purpose::Create) { BUSY_RETRIES } else { 0 };
     loop {
-        let mut acquiring = pin!(Lease::acquire(&repository.store, purpose));
-        let acquired = tokio::select! {
+        let mut writing = pin!(Lease::write(&repository.store, purpose));
+        let lease = tokio::select! {
             // First, or a signal would end the process after it has written the lease.
             biased;
             () = &mut *interrupted => {
-                if let Ok(Ok(lease)) = timeout(ACQUIRE_PATIENCE, acquiring).await {
+                if let Ok(Ok(lease)) = timeout(ACQUIRE_PATIENCE, writing).await {
                     lease.release().await;
                 }
                 return Err(Error::Interrupted);
             }
-            acquired = &mut acquiring => acquired,
+            written = &mut writing => written?,
         };
-        match acquired {
-            Err(BackupError::Busy(_)) if retries > 0 => retries -= 1,
-            acquired => return Ok(acquired?),
+        let checked = tokio::select! {
+            biased;
+            () = &mut *interrupted => Err(Error::Interrupted),
+            checked = lease.check_others() => checked.map_err(Error::from),
+        };
+        let Err(error) = checked else { return Ok(lease) };
+        lease.release().await;
+        match error {
+            Error::Repository(BackupError::Busy(_)) if retries > 0 => retries -= 1,
+            error => return Err(error),
         }
         if timeout(BUSY_PAUSE, &mut *interrupted).await.is_ok() {
             return Err(Error::Interrupted);

@@ -1,10 +1,12 @@
 """A store whose listings are wrong, although their status is 200."""
 
 import re
+import signal
+import subprocess
 
 from harness import commands
 from harness.backups import Backups
-from harness.context import equal
+from harness.context import equal, eventually
 from harness.journal import produce_lines
 from harness.registry import breadth, case
 from harness.store import S3, Proxy
@@ -63,6 +65,42 @@ def a_listing_without_its_own_lease_lets_no_deletion_begin(cx):
     answers["leases"] = [EMPTY] * 3
     backups.run("delete", "--keep", 1, "--yes", code=commands.REFUSED)
     equal(len(backups.store.keys("backups/manifests/")), 2)
+
+
+@breadth
+@case(**OWN)
+def no_wrong_listing_hides_a_pin_from_a_deletion(cx):
+    backups, answers = with_answers(cx)
+    for _ in range(2):
+        backups("create")
+    oldest = min(backups.store.keys("backups/manifests/")).rsplit("/", 1)[1].removesuffix(".manifest")
+    # The restore begins between the choice of the backups and the lease.
+    answers["leases"] = [EMPTY, None, EMPTY]
+    backups.store.write(f"backups/leases/restore.{oldest}.0", b"")
+    assert "has not ended" in backups.run("delete", "--keep", 1, "--yes").error
+    equal((answers["leases"], len(backups.store.keys("backups/manifests/"))), ([], 2))
+
+
+@breadth
+@case(**OWN)
+def no_wrong_listing_hides_a_deletion_from_a_restore(cx):
+    backups, answers = with_answers(cx)
+    backups("create")
+    answers["leases"] = [EMPTY] * 1000
+    assert "cannot see whether a `backup delete` is running" in " ".join(backups.run("restore", "orders", "--prefix", "copy.").error.split())
+
+
+@breadth
+@case(**OWN)
+def an_interrupted_backup_leaves_no_lease_that_the_store_has_not_listed_yet(cx):
+    backups, answers = with_answers(cx)
+    answers["leases"] = [EMPTY] * 1000
+    process = backups.start("create", stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    eventually(lambda: len(answers["leases"]) < 1000, "the backup looks for its lease")
+    process.send_signal(signal.SIGINT)
+    assert process.wait(timeout=60) != commands.DONE
+    answers.clear()
+    equal(list(backups.store.keys("backups/leases/")), [])
 
 
 @breadth

@@ -25,12 +25,14 @@ pub(super) struct Pins {
 
 impl Pins {
     pub(super) async fn load(repository: &Repository, clock: Clock) -> Result<Pins, Error> {
-        let (PinListing { pins, store_ms }, mut valid) =
-            (Pin::list(&repository.store).await?, BTreeMap::<_, Vec<_>>::new());
-        let time_ms = match clock {
-            Clock::Local => now_ms(),
-            Clock::Both => store_ms.min(now_ms()),
+        let (pins, time_ms) = match clock {
+            Clock::Local => (Pin::list(&repository.store).await?.pins, now_ms()),
+            Clock::Both => {
+                let PinListing { pins, store_ms } = Pin::list_in_deletion(&repository.store).await?;
+                (pins, store_ms.min(now_ms()))
+            }
         };
+        let mut valid = BTreeMap::<_, Vec<_>>::new();
         for (pin, written_ms) in pins.iter().filter(|(pin, written_ms)| time_ms < pin.end_ms(*written_ms)) {
             if let Pinned::Backup(id) = &pin.source {
                 valid.entry(id.clone()).or_default().push(*written_ms);

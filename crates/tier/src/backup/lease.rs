@@ -22,6 +22,8 @@ pub const LEASE_DURATION: Duration = Duration::from_secs(600);
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 /// Short, because the command may be ending after Ctrl-C or a long outage.
 const RELEASE_PATIENCE: Duration = Duration::from_secs(5);
+/// Fewer than for a lease, because a restore is urgent.
+const PIN_LISTINGS_MAX: usize = 10;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Purpose {
@@ -39,25 +41,20 @@ pub struct Lease<'a> {
 }
 
 impl<'a> Lease<'a> {
-    /// Fails with [`BackupError::Busy`] while a command with the other purpose has a lease.
-    pub async fn acquire(store: &'a Store, purpose: Purpose) -> Result<Lease<'a>, BackupError> {
+    /// Writes a lease, which protects nothing before [`Lease::check_others`] has passed.
+    pub async fn write(store: &'a Store, purpose: Purpose) -> Result<Lease<'a>, StoreError> {
         let prefix = prefix_of(purpose);
         let lease = Lease { store, key: new_key(&prefix), prefix, replaced: Vec::new(), written: Instant::now() };
         store.put(&lease.key, Bytes::new()).await?;
-        if let Err(error) = lease.check_others().await {
-            lease.release().await;
-            return Err(error);
-        }
         Ok(lease)
     }
 
     /// Returns the keys of the deletions that may be running. The caller has just written `own_key`, which tells the time of the store.
     pub async fn of_deletions(store: &Store, own_key: &str) -> Result<BTreeSet<String>, StoreError> {
-        let (objects, prefix) = (store.list(LEASES).await?, prefix_of(Purpose::Delete));
-        // Without that time, no lease counts as expired.
-        let now_ms = objects.iter().find(|object| object.key == own_key).map_or(0, |own| own.modified_ms);
-        let valid = valid_keys(&objects, now_ms);
-        Ok(valid.filter(|key| key.starts_with(&prefix)).cloned().collect())
+        let is_own = |key: &str| key == own_key;
+        let objects = list_showing(store, (&format!("pin {own_key}"), &is_own), PIN_LISTINGS_MAX).await?;
+        let now_ms = objects.iter().find(|object| is_own(&object.key)).map_or(0, |own| own.modified_ms);
+        Ok(valid_keys(&objects, now_ms).filter(|key| is_of_deletion(key)).cloned().collect())
     }
 
     /// Renews the lease. Returns only when half of its duration has passed without a renewal: the command must stop then.
@@ -97,23 +94,11 @@ impl<'a> Lease<'a> {
         }
     }
 
-    /// A listing that lacks this lease may lack any other.
-    async fn list_with_own(&self) -> Result<Vec<Object>, StoreError> {
-        for _ in 0..LISTINGS_MAX {
-            let objects = self.store.list(LEASES).await?;
-            if objects.iter().any(|object| object.key == self.key) {
-                return Ok(objects);
-            }
-            sleep(LISTING_PAUSE).await;
-        }
-        let why =
-            format!("the store does not list the new lease {}, so it may hide those of other commands too", self.key);
-        Err(StoreError::new(ErrorKind::Unavailable, why))
-    }
-
-    async fn check_others(&self) -> Result<(), BackupError> {
+    /// Fails with [`BackupError::Busy`] while a command with the other purpose has a lease. After a failure the caller releases its own.
+    pub async fn check_others(&self) -> Result<(), BackupError> {
         let now_ms = self.store.head(&self.key).await?.modified_ms;
-        let objects = self.list_with_own().await?;
+        let is_own = |key: &str| key == self.key;
+        let objects = list_showing(self.store, (&format!("lease {}", self.key), &is_own), LISTINGS_MAX).await?;
         if let Some(other) = valid_keys(&objects, now_ms).find(|key| !key.starts_with(&self.prefix)) {
             return Err(BackupError::Busy(other.clone()));
         }
@@ -123,6 +108,32 @@ impl<'a> Lease<'a> {
         let _ = self.store.with_patience(Duration::ZERO).delete_all(&expired).await;
         Ok(())
     }
+}
+
+/// Lists the leases and pins for the holder of a lease for deletion.
+pub(super) async fn list_in_deletion(store: &Store) -> Result<Vec<Object>, StoreError> {
+    list_showing(store, ("lease of this deletion", &is_of_deletion), LISTINGS_MAX).await
+}
+
+/// Lists the leases and pins until they show the caller's own. A listing that lacks that one may lack any other.
+async fn list_showing(
+    store: &Store,
+    (own, is_own): (&str, &(dyn Fn(&str) -> bool + Sync)),
+    listings_max: usize,
+) -> Result<Vec<Object>, StoreError> {
+    for _ in 0..listings_max {
+        let objects = store.list(LEASES).await?;
+        if objects.iter().any(|object| is_own(&object.key)) {
+            return Ok(objects);
+        }
+        sleep(LISTING_PAUSE).await;
+    }
+    let why = format!("the store does not list the new {own}, so it may hide those of other commands too");
+    Err(StoreError::new(ErrorKind::Unavailable, why))
+}
+
+fn is_of_deletion(key: &str) -> bool {
+    is_lease(key) && key.starts_with(&prefix_of(Purpose::Delete))
 }
 
 /// Returns whether a key is that of a lease, or of the mark of its end.
@@ -154,7 +165,7 @@ fn new_key(prefix: &str) -> String {
     format!("{prefix}{:016x}", RandomState::new().hash_one(0))
 }
 
-/// Returns whether `key` has a purpose and a number, as [`Lease::acquire`] writes them.
+/// Returns whether `key` has a purpose and a number, as [`Lease::write`] writes them.
 fn is_lease(key: &str) -> bool {
     let name = key.strip_prefix(LEASES).and_then(|rest| rest.strip_prefix('/')?.split_once('-'));
     name.is_some_and(|(purpose, number)| {

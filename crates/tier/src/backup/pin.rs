@@ -9,9 +9,9 @@ use bytes::Bytes;
 use chronik_state::backup::journal::POINTS_KEPT_MS;
 
 use super::checksum;
-use super::lease::{LEASES, store_time_ms};
+use super::lease::{LEASES, list_in_deletion, store_time_ms};
 use super::repository::ROOT;
-use crate::{ErrorKind, Store, StoreError};
+use crate::{ErrorKind, Object, Store, StoreError};
 
 /// The pin of a backup ends so long after it was last written.
 pub const BACKUP_PIN_MS: i64 = 7 * 86_400_000;
@@ -44,6 +44,15 @@ pub struct PinListing {
     pub store_ms: i64,
 }
 
+impl PinListing {
+    fn of(objects: &[Object]) -> PinListing {
+        let found = objects.iter().filter_map(|object| Some((Pin::of_key(&object.key)?, object.modified_ms)));
+        let mut pins = Vec::from_iter(found);
+        pins.sort_by_key(|(_, written_ms)| *written_ms);
+        PinListing { pins, store_ms: store_time_ms(objects) }
+    }
+}
+
 impl Pin {
     /// `target` tells the restore from others of the same source, and is the same in each of its runs.
     pub fn new(source: Pinned, target: &str) -> Pin {
@@ -55,11 +64,12 @@ impl Pin {
     }
 
     pub async fn list(store: &Store) -> Result<PinListing, StoreError> {
-        let objects = store.list(LEASES).await?;
-        let found = objects.iter().filter_map(|object| Some((Pin::of_key(&object.key)?, object.modified_ms)));
-        let mut pins = Vec::from_iter(found);
-        pins.sort_by_key(|(_, written_ms)| *written_ms);
-        Ok(PinListing { pins, store_ms: store_time_ms(&objects) })
+        Ok(PinListing::of(&store.list(LEASES).await?))
+    }
+
+    /// For the holder of a lease for deletion. Fails unless a listing shows that lease.
+    pub async fn list_in_deletion(store: &Store) -> Result<PinListing, StoreError> {
+        Ok(PinListing::of(&list_in_deletion(store).await?))
     }
 
     /// Returns the time at which the pin ends unless it is renewed. A pinned point keeps all later ones, so its pin is short.

@@ -9,6 +9,13 @@ use chronik_state::partition::producers::Marker;
 use super::*;
 use crate::{Location, Store, StoreConfig};
 
+async fn acquire(store: &Store, purpose: Purpose) -> Result<Lease<'_>, BackupError> {
+    let lease = Lease::write(store, purpose).await?;
+    let Err(error) = lease.check_others().await else { return Ok(lease) };
+    lease.release().await;
+    Err(error)
+}
+
 /// The logs begin beyond what one request of fillers can reach.
 const BASE: i64 = 1 << 35;
 
@@ -118,15 +125,13 @@ fn a_manifest_of_a_later_version_is_refused() {
 async fn creation_and_deletion_exclude_each_other_until_a_lease_expires() {
     let root = tempfile::tempdir().unwrap();
     let store = Store::open(&StoreConfig::new(Location::Directory(root.path().to_owned()))).unwrap();
-    let _killed = Lease::acquire(&store, Purpose::Create).await.unwrap();
-    Lease::acquire(&store, Purpose::Create).await.unwrap().release().await;
-    let Err(BackupError::Busy(key)) = Lease::acquire(&store, Purpose::Delete).await else {
-        panic!("both have a lease")
-    };
+    let _killed = acquire(&store, Purpose::Create).await.unwrap();
+    acquire(&store, Purpose::Create).await.unwrap().release().await;
+    let Err(BackupError::Busy(key)) = acquire(&store, Purpose::Delete).await else { panic!("both have a lease") };
     let long_ago = std::time::SystemTime::now() - 2 * LEASE_DURATION;
     std::fs::File::open(root.path().join(key)).unwrap().set_modified(long_ago).unwrap();
-    let deletion = Lease::acquire(&store, Purpose::Delete).await.unwrap();
-    assert!(matches!(Lease::acquire(&store, Purpose::Create).await, Err(BackupError::Busy(_))));
+    let deletion = acquire(&store, Purpose::Delete).await.unwrap();
+    assert!(matches!(acquire(&store, Purpose::Create).await, Err(BackupError::Busy(_))));
     deletion.release().await;
     assert_eq!(store.list("").await.unwrap(), []);
 }
@@ -153,14 +158,12 @@ async fn a_link_without_its_target_is_no_deleted_backup() {
 async fn a_pin_from_the_future_hides_no_deletion() {
     let root = tempfile::tempdir().unwrap();
     let store = Store::open(&StoreConfig::new(Location::Directory(root.path().to_owned()))).unwrap();
-    let _running = Lease::acquire(&store, Purpose::Delete).await.unwrap();
+    let _running = acquire(&store, Purpose::Delete).await.unwrap();
     let [ahead, own] = ["ahead", "own"].map(|target| Pin::new(Pinned::Point(1), target));
     ahead.write(&store).await.unwrap();
     let later = std::time::SystemTime::now() + 2 * LEASE_DURATION;
     std::fs::File::open(root.path().join(ahead.key)).unwrap().set_modified(later).unwrap();
     own.write(&store).await.unwrap();
-    assert_eq!(Lease::of_deletions(&store, &own.key).await.unwrap().len(), 1);
-    own.remove(&store).await.unwrap();
     assert_eq!(Lease::of_deletions(&store, &own.key).await.unwrap().len(), 1);
 }
 
@@ -174,7 +177,7 @@ async fn objects_of_other_programs_are_neither_backups_nor_leases_nor_garbage() 
     for key in foreign.iter().chain([&unused]) {
         store.put(key, "text".into()).await.unwrap();
     }
-    Lease::acquire(&store, Purpose::Delete).await.unwrap().release().await;
+    acquire(&store, Purpose::Delete).await.unwrap().release().await;
     let repository = Repository::new(store);
     assert!(repository.ids().await.unwrap().is_empty());
     assert_eq!(Vec::from_iter(repository.delete(&[]).await.unwrap().into_keys()), [unused]);
