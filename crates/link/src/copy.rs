@@ -196,6 +196,9 @@ impl PartitionCopy {
             source_epoch: asked.source_epoch,
             requested_ms: asked.requested_ms,
             log_start_offset: offsets.log_start_offset,
+            last_stable_offset: Some(offsets.last_stable_offset)
+                .filter(|end| *end >= 0)
+                .unwrap_or(offsets.high_watermark),
             high_watermark: offsets.high_watermark,
             batches: &batches.described,
             expiry: batches.expiry,

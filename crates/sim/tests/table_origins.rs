@@ -142,9 +142,7 @@ fn a_restore_that_undoes_a_compaction_stops_a_table_that_needs_those_records() {
         world.progress.pass_compacted(0, 4);
         world.move_to(5);
         let restore = restore(TopicId([1; 16]), world.progress.topic_id, 0, 5);
-        if has_caught_up {
-            world.progress.close_gaps();
-        }
+        world.progress.close_gaps(&[if has_caught_up { 5 } else { 6 }]);
         world.progress.undo_compaction(is_compacted);
         world.progress.clone().follow(&restore, &world.delete()).is_err()
     };

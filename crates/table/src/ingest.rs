@@ -169,7 +169,14 @@ impl OpenTable<'_> {
         let is_complete = reader.cursors.is_empty() && reader.failure.is_none();
         if is_complete {
             (converter.progress.complete_ms, converter.progress.is_first_copy) = (ends.asked_ms, false);
-            converter.progress.close_gaps();
+        }
+        if is_complete && converter.progress.has_open_gaps() {
+            let stable_ends = match converter.progress.compacted_ends == self.progress.compacted_ends {
+                true => ends.offsets.clone(),
+                false => context.tables.source.offsets(topic, OffsetQuery::LATEST).await,
+            };
+            let stable_ends = Vec::from_iter(stable_ends.into_iter().map(|end| end.unwrap_or(Offset::MAX)));
+            converter.progress.close_gaps(&stable_ends);
         }
         let (progress, written) = (&mut converter.progress, ends.written.as_deref());
         progress.end_turn(written);

@@ -33,7 +33,8 @@ pub fn trim_filler(batches: &mut [u8], offset: Offset) {
     let Ok(first) = BatchView::parse(batches) else { return };
     if first.is_filler() && first.base_offset() < offset && offset <= first.last_offset() {
         let header = empty_header(BatchBounds { base_offset: offset, ..first.bounds() });
-        HeaderFields { max_timestamp: first.max_timestamp(), ..header }.write(&mut batches[..HEADER_BYTES]);
+        let (base_timestamp, max_timestamp) = (first.base_timestamp(), first.max_timestamp());
+        HeaderFields { base_timestamp, max_timestamp, ..header }.write(&mut batches[..HEADER_BYTES]);
     }
 }
 
@@ -123,5 +124,21 @@ fn empty_header(bounds: BatchBounds) -> HeaderFields {
         producer_epoch: -1,
         base_sequence: -1,
         record_count: 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trimmed_filler_keeps_its_kind_and_its_time() {
+        let trimmed = [marker_filler, dated_filler].map(|filler| {
+            let mut bytes = filler(BatchBounds { base_offset: 0, last_offset: 4, epoch: 0 }, 70).bytes().to_vec();
+            trim_filler(&mut bytes, 2);
+            let batch = BatchView::parse(&bytes).unwrap();
+            (batch.base_offset(), batch.is_marker_filler(), batch.filler_time())
+        });
+        assert_eq!(trimmed, [(2, true, Some(70)), (2, false, Some(70))]);
     }
 }

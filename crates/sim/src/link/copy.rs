@@ -132,6 +132,7 @@ impl World {
                     source_epoch,
                     requested_ms,
                     log_start_offset,
+                    last_stable_offset: high_watermark,
                     high_watermark,
                     batches,
                     expiry: None,

@@ -77,6 +77,8 @@ pub struct Fetched<'a> {
     pub source_epoch: LeaderEpoch,
     pub requested_ms: TimestampMs,
     pub log_start_offset: Offset,
+    /// Compaction ends here.
+    pub last_stable_offset: Offset,
     pub high_watermark: Offset,
     pub batches: &'a [SourceBatch],
     /// The source's answer after a response that [`shows_gaps`](SourceBatch::shows_gaps). Apache Kafka gives none.
@@ -315,10 +317,10 @@ impl Copier {
 
     fn note_gaps(&mut self, next: &mut MirrorPartition, log: LocalLog, fetched: Fetched<'_>, passes_gap: bool) {
         if passes_gap {
-            self.gaps_closed_at = Some(fetched.high_watermark);
+            self.gaps_closed_at = Some(fetched.last_stable_offset);
             next.has_open_gaps |= self.stores_open_gaps;
         } else if next.has_open_gaps {
-            next.has_open_gaps = log.high_watermark < *self.gaps_closed_at.get_or_insert(fetched.high_watermark);
+            next.has_open_gaps = log.high_watermark < *self.gaps_closed_at.get_or_insert(fetched.last_stable_offset);
         }
     }
 

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use core::iter::successors;
 use core::mem;
 
-use super::{Cause, Head, Position, Progress, Stop, Table};
+use super::{Cause, Head, Position, Progress, Stop, Table, have_reached};
 use crate::backup::OpenTransactions;
 use crate::ids::{Offset, TopicId};
 use crate::rule::{Rule, upheld};
@@ -139,9 +139,15 @@ impl Progress {
         self.compacted_ends[partition] = end;
     }
 
-    /// Notes that the table has read all partitions to their ends. An upsert table then has the records that replaced the removed ones.
-    pub fn close_gaps(&mut self) {
-        if self.mode.is_upsert() {
+    /// Returns whether [`Progress::close_gaps`] may have something to close.
+    pub fn has_open_gaps(&self) -> bool {
+        self.mode.is_upsert() && !self.compacted_ends.is_empty()
+    }
+
+    /// Takes the last stable offsets from a time after the table has passed its last gap. An upsert table that has reached them has
+    /// the records that replaced the removed ones. Those may lie behind the ends from the beginning of its turn.
+    pub fn close_gaps(&mut self, stable_ends: &[Offset]) {
+        if self.has_open_gaps() && have_reached(&self.positions, stable_ends) {
             self.compacted_ends.clear();
         }
     }

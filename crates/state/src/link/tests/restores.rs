@@ -107,6 +107,7 @@ fn a_mirror_keeps_the_records_that_its_doubted_source_can_no_longer_compare() {
             source_epoch: 1,
             requested_ms: 1,
             log_start_offset,
+            last_stable_offset: 11,
             high_watermark: 11,
             batches: &[],
             expiry: None,
@@ -134,7 +135,7 @@ fn a_mirror_keeps_the_records_that_its_doubted_source_can_no_longer_compare() {
     }
 }
 
-/// Gives the copy of a compacted topic, which ends at `end_offset`, one batch from a source that ends at 20.
+/// Gives the copy of a compacted topic, which ends at `end_offset`, one batch from a source whose open transaction begins at 20.
 fn fetch_batch(copier: &mut Copier, stored: &mut MirrorPartition, end_offset: i64, offsets: core::ops::Range<i64>) {
     let batches = [SourceBatch { offsets, leader_epoch: 0, is_kept: true, is_thinned: false }];
     let fetched = Fetched {
@@ -142,7 +143,8 @@ fn fetch_batch(copier: &mut Copier, stored: &mut MirrorPartition, end_offset: i6
         source_epoch: 0,
         requested_ms: 10,
         log_start_offset: 0,
-        high_watermark: 20,
+        last_stable_offset: 20,
+        high_watermark: 25,
         batches: &batches,
         expiry: None,
     };
