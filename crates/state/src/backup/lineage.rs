@@ -8,16 +8,17 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::RESTORE_CONFIG;
+use super::{RESTORE_CONFIG, check_note};
 use crate::ids::{LeaderEpoch, LogId, TopicId};
 use crate::metadata::configs::ConfigMap;
 use crate::metadata::elect::Edit;
-use crate::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, Record};
+use crate::metadata::record::{Record, config_record};
 use crate::metadata::{Controller, Image, MetadataError};
 use crate::rule::{Rule, upheld};
 
 /// The config that stores a [`Lineage`]. It needs level 12.
 pub const LINEAGE_CONFIG: &str = "chronik.restore.origin";
+const LEVEL: i16 = 12;
 /// A string of the protocol has at most 32 KiB.
 pub(super) const VALUE_BYTES_MAX: usize = 30_000;
 
@@ -103,7 +104,7 @@ impl Controller {
             let epochs = Vec::from_iter(topic.partitions.values().map(|partition| partition.leader_epoch));
             lineage.runs = epochs.chunk_by(PartialEq::eq).map(|run| (run[0].max(0), run.len() as u32)).collect();
             let value = Some(lineage.to_string()).filter(|value| value.len() <= VALUE_BYTES_MAX);
-            records.push(config_record(&topic.name, LINEAGE_CONFIG, value));
+            records.push(config_record(&topic.name, LINEAGE_CONFIG, value.as_deref()));
             for (index, partition) in topic.partitions.iter().filter(|_| upheld(Rule::RestoredTopicsOpenInNewEpochs)) {
                 records.extend(Edit::of(partition).lead_anew(LogId { topic: topic.id, partition: *index }, false));
             }
@@ -113,24 +114,7 @@ impl Controller {
 
 /// Checks [`LINEAGE_CONFIG`] among the new configs of a topic. After the restore it can only be deleted.
 pub(super) fn check_config(image: &Image, topic: &str, configs: &ConfigMap) -> Result<(), MetadataError> {
-    let Some(value) = configs.get(LINEAGE_CONFIG) else { return Ok(()) };
-    let objection = if image.topic(topic).is_some_and(|topic| topic.configs.get(LINEAGE_CONFIG) == Some(value)) {
-        return Ok(());
-    } else if !configs.contains_key(RESTORE_CONFIG) || Lineage::parse(value).is_none() {
-        format!("Only a restore sets {LINEAGE_CONFIG}.")
-    } else if !image.is_level_12() {
-        format!(
-            "{LINEAGE_CONFIG} needs chronik.version 12. Upgrade all nodes, then run: chronik-server cluster upgrade"
-        )
-    } else {
-        return Ok(());
-    };
-    Err(MetadataError::InvalidConfig(objection))
-}
-
-fn config_record(topic: &str, name: &str, value: Option<String>) -> Record {
-    let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.into() };
-    Record::Config(ConfigRecord { resource, name: name.into(), value })
+    check_note(image, topic, configs, (LINEAGE_CONFIG, LEVEL), |value| Lineage::parse(value).is_some())
 }
 
 #[cfg(test)]

@@ -69,6 +69,27 @@ pub(crate) fn check_restore_config(image: &Image, topic: &str, configs: &ConfigM
     }
 }
 
+/// Checks a config that only a restore sets, from `level` on. Afterwards it can only be deleted.
+fn check_note(
+    image: &Image,
+    topic: &str,
+    configs: &ConfigMap,
+    (name, level): (&str, i16),
+    is_valid: impl Fn(&str) -> bool,
+) -> Result<(), MetadataError> {
+    let Some(value) = configs.get(name) else { return Ok(()) };
+    let objection = if image.topic(topic).and_then(|topic| topic.configs.get(name)) == Some(value) {
+        return Ok(());
+    } else if !configs.contains_key(RESTORE_CONFIG) || !is_valid(value) {
+        format!("Only a restore sets {name}.")
+    } else if image.chronik_version() < level {
+        format!("{name} needs chronik.version {level}. Upgrade all nodes, then run: chronik-server cluster upgrade")
+    } else {
+        return Ok(());
+    };
+    Err(MetadataError::InvalidConfig(objection))
+}
+
 /// Returns how many of the restored `batches` a log has already, or `None` if the others do not continue it exactly.
 pub fn batches_present(batches: &[Range<Offset>], log_end_offset: Offset) -> Option<usize> {
     let (start, end) = (batches.first()?.start, batches.last()?.end);

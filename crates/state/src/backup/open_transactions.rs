@@ -8,7 +8,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::RESTORE_CONFIG;
+use super::check_note;
 use super::lineage::VALUE_BYTES_MAX;
 use crate::ids::Offset;
 use crate::metadata::configs::ConfigMap;
@@ -83,19 +83,7 @@ impl Image {
 
 /// Checks [`OPEN_TRANSACTIONS_CONFIG`] among the new configs of a topic. After the restore it can only be deleted.
 pub(super) fn check_config(image: &Image, topic: &str, configs: &ConfigMap) -> Result<(), MetadataError> {
-    let Some(value) = configs.get(OPEN_TRANSACTIONS_CONFIG) else { return Ok(()) };
-    let objection = if image.topic(topic).and_then(|topic| topic.configs.get(OPEN_TRANSACTIONS_CONFIG)) == Some(value) {
-        return Ok(());
-    } else if !configs.contains_key(RESTORE_CONFIG) || OpenTransactions::parse(value).is_none() {
-        format!("Only a restore sets {OPEN_TRANSACTIONS_CONFIG}.")
-    } else if image.chronik_version() < LEVEL {
-        format!(
-            "{OPEN_TRANSACTIONS_CONFIG} needs chronik.version 14. Upgrade all nodes, then run: chronik-server cluster upgrade"
-        )
-    } else {
-        return Ok(());
-    };
-    Err(MetadataError::InvalidConfig(objection))
+    check_note(image, topic, configs, (OPEN_TRANSACTIONS_CONFIG, LEVEL), |it| OpenTransactions::parse(it).is_some())
 }
 
 #[cfg(test)]

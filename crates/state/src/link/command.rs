@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::configs::{config_record, is_read_only};
+use super::configs::is_read_only;
 use super::mirror::{Cut, LinkRecord, Mark, Mirror, MirrorPartition, Phase, Source};
 use super::selection::Selection;
 use super::topics::make_mirror;
@@ -14,7 +14,7 @@ use crate::backup::deletion::DELETING_CONFIG;
 use crate::backup::{LINEAGE_CONFIG, OPEN_TRANSACTIONS_CONFIG};
 use crate::ids::{LeaderEpoch, LogId, Offset, TimestampMs, TopicId};
 use crate::metadata::elect::Edit;
-use crate::metadata::record::{Record, RemoveTopicRecord};
+use crate::metadata::record::{Record, RemoveTopicRecord, config_record};
 use crate::metadata::{Controller, CreatableTopic, Decision, MetadataError, Topic};
 use crate::rule::{Rule, upheld};
 

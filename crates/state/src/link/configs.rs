@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::{LEVEL, Links, MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG};
 use crate::metadata::configs::{ConfigMap, topic_config};
-use crate::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, Record};
+use crate::metadata::record::{Record, config_record};
 use crate::metadata::schemas::VALIDATE_CONFIG;
 use crate::metadata::{Image, MetadataError, Topic, topic_name};
 
@@ -74,12 +74,6 @@ pub(super) fn is_local(name: &str) -> bool {
 
 pub(super) fn is_read_only(configs: &ConfigMap) -> bool {
     crate::metadata::configs::is_true(configs, READ_ONLY_CONFIG)
-}
-
-/// Returns the record that sets or deletes a config of a topic.
-pub(super) fn config_record(topic: &str, name: &str, value: Option<&str>) -> Record {
-    let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.into() };
-    Record::Config(ConfigRecord { resource, name: name.into(), value: value.map(Into::into) })
 }
 
 impl Topic {

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use super::access::with_prefix;
 use super::authority::{held_against, moved_from, shared_with};
-use super::configs::{config_record, is_read_only};
+use super::configs::is_read_only;
 use super::mirror::{LinkRecord, Links, Mark, Mirror, MirrorPartition, Phase, Source};
 use super::topics::{Finding, SourceCluster, SourceTopic, make_mirror};
 use super::{MIRROR_CONFIG, ORIGIN_CONFIG, READ_ONLY_CONFIG, held_acls};
@@ -15,7 +15,7 @@ use crate::backup::{LINEAGE_CONFIG, Lineage, RESTORE_CONFIG};
 use crate::ids::{LogId, TopicId};
 use crate::metadata::configs::ConfigMap;
 use crate::metadata::elect::Edit;
-use crate::metadata::record::Record;
+use crate::metadata::record::{Record, config_record};
 use crate::metadata::{Controller, Decision, Image, MetadataError, Topic};
 use crate::rule::{Rule, upheld};
 use crate::table::Tables;

@@ -300,7 +300,7 @@ fn a_downgrade_waits_for_mirrors_and_read_only_topics_and_drops_the_rest() {
     command(&mut controller, Command::Failover);
     alter(&mut controller, "chronik.mirror.origin=east chronik.read.only=true").unwrap();
     assert_refused(downgrade(&controller), "Read-only topics need level 9");
-    controller.apply(&super::configs::config_record("t", READ_ONLY_CONFIG, None));
+    controller.apply(&crate::metadata::record::config_record("t", READ_ONLY_CONFIG, None));
     let records = downgrade(&controller).unwrap();
     apply(&mut controller, &records);
     assert_eq!(controller.image().links(), &Links::default());

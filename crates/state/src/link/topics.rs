@@ -6,7 +6,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::command::Successor;
-use super::configs::{ConfigFate, INHERITED_CONFIGS, config_fate, config_record, is_local, is_read_only};
+use super::configs::{ConfigFate, INHERITED_CONFIGS, config_fate, is_local, is_read_only};
 use super::identity::derived_id;
 use super::mirror::{LinkRecord, Mirror, Phase, Source};
 use super::selection::Selection;
@@ -15,7 +15,7 @@ use crate::access::acl::Acl;
 use crate::backup::RESTORE_CONFIG;
 use crate::ids::{Offset, TimestampMs, TopicId};
 use crate::metadata::configs::ConfigMap;
-use crate::metadata::record::{ConfigResource, ConfigResourceKind, Record};
+use crate::metadata::record::{ConfigResource, ConfigResourceKind, Record, config_record};
 use crate::metadata::schemas::{FIXED_CONFIGS, SCHEMAS_TOPIC};
 use crate::metadata::{
     AlterConfigs, Controller, CreatableTopic, CreateTopics, Decision, Image, MetadataError, ResourceConfigs, Topic,

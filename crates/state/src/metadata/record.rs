@@ -64,6 +64,12 @@ pub enum Record {
     Table(crate::table::TableRecord),
 }
 
+/// Returns the record that sets or deletes a config of a topic.
+pub(crate) fn config_record(topic: &str, name: &str, value: Option<&str>) -> Record {
+    let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.into() };
+    Record::Config(ConfigRecord { resource, name: name.into(), value: value.map(Into::into) })
+}
+
 impl Record {
     /// Whether it can wait until a full disk has room again. What makes room cannot, nor what a node has to know to go on.
     pub fn can_wait_for_space(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::access::acl::{Acl, CHANGES_MAX, Operation, PatternType, Permission, ResourceType};
-use crate::link::configs::config_record;
+use crate::metadata::record::config_record;
 
 fn right(user: &str, resource_type: ResourceType, name: &str) -> Acl {
     let (principal, name, host) = (format!("User:{user}"), name.into(), "*".into());

@@ -16,7 +16,7 @@ fn reversible() -> (Controller, Reversal) {
 #[test]
 fn replacing_the_configs_keeps_the_state_of_the_server() {
     let (mut controller, _) = reversible();
-    controller.apply(&crate::link::configs::config_record("t", crate::backup::RESTORE_CONFIG, Some("b")));
+    controller.apply(&crate::metadata::record::config_record("t", crate::backup::RESTORE_CONFIG, Some("b")));
     alter(&mut controller, "segment.ms=9000000").unwrap();
     alter(&mut controller, "retention.ms=5").unwrap();
     let expected = "chronik.mirror.origin=east chronik.read.only=true chronik.restore.unfinished=b retention.ms=5";
