@@ -15,12 +15,14 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
 use crate::requests::Request;
-use crate::tables::Tables;
+use crate::tables::{Tables, may_be_from_backup};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Each question is a connection to each leader.
 const QUESTIONS_MAX: usize = 16;
 const ISOLATED: &str = "no metadata leader answers this node, so its figures may be old. Ask another node";
+const OLD_FIGURES: &str =
+    "the topic was restored, and the figures may be old until the writer has read the table's files";
 
 /// A table as of its newest accepted commit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -157,13 +159,14 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
     let writer = image.table_writer(name).filter(|_| is_active);
     let no_writer = || writer.is_none().then(|| "partition 0 has no leader, which would write the table".to_owned());
     let trouble = table.reason().map(str::to_owned).or_else(no_writer).filter(|_| is_active);
+    let may_be_old = may_be_from_backup(image, name, &table);
     let state = match table.phase {
         Phase::Deleting => "deleting",
         _ if !is_active => "off",
         Phase::Stopped => "stopped",
         _ if table.lacks_deleted_topic() => "stopped",
         _ if trouble.is_some() => "waiting",
-        Phase::Running if head.is_some() => "running",
+        Phase::Running if head.is_some() && !may_be_old => "running",
         Phase::Running | Phase::Resuming => "starting",
     };
     let mode = settings.filter(|_| head.is_none()).map_or(table.head.mode, |settings| settings.mode);
@@ -190,7 +193,8 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
         let verb = if state == "waiting" && settings.is_some() { "rows may outlast" } else { "no row expires by" };
         format!("{verb} {RETENTION_CONFIG} while the table is {state}")
     });
-    let remarks = trouble.into_iter().chain(flaws).chain(for_readers).chain(unexpired);
+    let old = (may_be_old && state == "starting").then(|| OLD_FIGURES.to_owned());
+    let remarks = trouble.into_iter().chain(old).chain(flaws).chain(for_readers).chain(unexpired);
     Some(TableStatus {
         topic: name.to_owned(),
         mode: if mode.is_upsert() { "upsert" } else { "append" },

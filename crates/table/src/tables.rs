@@ -19,8 +19,10 @@ use chronik_runtime::reactor::Reactor;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::task::spawn_local;
 use chronik_schema_store::SchemaStore;
+use chronik_state::backup::LINEAGE_CONFIG;
 use chronik_state::clock::is_ahead;
 use chronik_state::ids::{BrokerId, LogId, TimestampMs};
+use chronik_state::metadata::{Image, Topic};
 use chronik_state::table::{Command, Phase, Report, Table};
 use chronik_tier::{ErrorKind, Store};
 use parking_lot::Mutex;
@@ -270,7 +272,8 @@ impl Tables {
         table: &Table,
     ) -> Result<Option<(String, Bytes)>, CatalogError> {
         let (catalog, location) = (self.catalog(&self.catalog_of_readers)?, &table.head.metadata_location);
-        if catalog.is_built_in() && !self.is_isolated() {
+        let may_be_old = self.is_isolated() || may_be_from_backup(&self.handles.metadata.image(), name, table);
+        if catalog.is_built_in() && !may_be_old {
             match catalog.warehouse().store().read(&catalog.warehouse().key_of(location)?).await {
                 // This node's metadata are several commits behind.
                 Err(error) if error.kind == ErrorKind::NotFound => {}
@@ -302,6 +305,14 @@ impl Tables {
             )),
         }
     }
+}
+
+/// Returns whether the writer has yet to move a table to its restored topic. A backup has an older record than the table's files.
+pub(crate) fn may_be_from_backup(image: &Image, name: &str, table: &Table) -> bool {
+    let is_restored =
+        |topic: &Arc<Topic>| topic.id != table.head.topic_id && topic.configs.contains_key(LINEAGE_CONFIG);
+    let is_written = table.phase == Phase::Running && table.head.sequence > 0 && image.tables().is_enabled(name);
+    is_written && image.topic(name).is_some_and(is_restored)
 }
 
 /// Returns the address of a table. One that resumes may have been restored to an older version than its record has.

@@ -373,3 +373,19 @@ def the_only_table_can_be_rebuilt_after_the_loss_of_its_data_directory(cx):
     await_missing_file(journal.owner, topic)
     commands.run(cx, "table", "rebuild", topic, "--yes", "--http", f"http://127.0.0.1:{journal.owner.http_port}", bootstrap=False)
     tables.until(journal.owner, topic, state="running", rows=1)
+
+
+@table_case
+def a_recovered_table_shows_no_snapshot_of_its_backup(cx):
+    journal = Journal(cx, Directory(cx), restore_if_empty=True).start()
+    topic = cx.topic(configs=TABLE)
+    for rows in 1, 2:
+        produce_lines(cx, topic, "value")
+        tables.until(cx.broker, topic, rows=rows)
+        journal.wait()
+    destroy(cx, journal.nodes)
+    journal.start()
+    status = eventually(lambda: tables.status(cx.broker, topic), "the table is restored", 90)
+    assert status["rows"] == 2 or status["state"] != "running", status
+    equal(len(Readers.of(cx.broker).pyiceberg(topic)), 2)
+    tables.until(cx.broker, topic, rows=2, state="running", reason=None)
