@@ -222,3 +222,17 @@ def a_wrong_clock_expires_nothing_and_hides_no_point(cx):
         node.stop()
     journal.start()
     equal({point: restored_values(cx, journal, "orders", "--until", point) for point in points}, points)
+
+
+@breadth
+@case(fresh=True, only_chronik=True)
+def a_check_needs_the_listings_of_a_restore(cx):
+    denied = []
+    store = S3(cx, proxy=refusing(lambda request, _: "list-type=" in request.path and any(name in request.path for name in denied) and "AccessDenied"))
+    journal = Journal(cx, store, check_interval="1s").start()
+    journal.wait()
+    for folder in "journal", "manifests":
+        denied.append(folder)
+        journal.problem("BACKUP_UNREADABLE")
+        denied.clear()
+        eventually(lambda: "BACKUP_UNREADABLE" not in str(journal.status()), "the check passes again", 90)

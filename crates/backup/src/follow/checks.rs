@@ -21,6 +21,8 @@ use crate::verify::journal::read_whole;
 
 const POLL_EVERY: Duration = Duration::from_millis(250);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Those that find the last entry and the manifests.
+const LISTING_REQUESTS: u64 = 4;
 
 /// The exchange between the rounds and the task of the checks.
 #[derive(Default)]
@@ -96,6 +98,9 @@ impl Pass {
     /// Reads one object at a time, which bounds its memory and leaves the store to the rounds.
     async fn read(&mut self, context: &Context<'_>, head: &Head, base_id: &str) -> Result<(), Error> {
         let Context { repository, chain, .. } = context;
+        // A restore begins with these listings, which need a right of their own.
+        chain.journal.last_number().await?;
+        repository.stored_ms().await?;
         let manifest = match repository.manifest(base_id).await {
             Ok(manifest) => manifest,
             Err(cause) => return Err(chain.broken(head.adoption_number, cause).await),
@@ -129,6 +134,7 @@ impl Pass {
             }
             report(context, None);
         }
+        self.requests += LISTING_REQUESTS;
         Ok(())
     }
 }
