@@ -35,6 +35,7 @@ mod options;
 mod point;
 mod progress;
 mod protection;
+mod repairs;
 mod requests;
 pub mod restore;
 mod schemas;

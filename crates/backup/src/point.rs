@@ -214,6 +214,18 @@ pub(crate) async fn deleted_ends(cluster: &Cluster) -> BTreeMap<LogKey, End> {
     ask_for_ends(cluster, &nodes, Action::Deletions).await
 }
 
+/// Returns the offsets that `repair` has given up on any node that answers.
+pub(crate) async fn given_up_offsets(cluster: &Cluster) -> BTreeSet<(LogKey, i64, i64)> {
+    let nodes = Vec::from_iter(cluster.metadata(Topics::None).await.unwrap_or_default().brokers.into_keys());
+    let query = BackupQuery { action: Action::Repairs.into(), ..BackupQuery::default() };
+    let replies = ask_all(cluster, &nodes, query).await.into_iter().filter_map(|(_, answer)| answer.ok());
+    let all = replies.flat_map(|reply| reply.given_up).map(|found| {
+        let id = u128::from_be_bytes(found.topic_id[..].try_into().unwrap_or_default());
+        ((id, found.index), found.start_offset, found.end_offset)
+    });
+    all.collect()
+}
+
 async fn ask_for_ends(cluster: &Cluster, nodes: &[i32], action: Action) -> BTreeMap<LogKey, End> {
     let answers = ask_all(cluster, nodes, BackupQuery { action: action.into(), ..BackupQuery::default() }).await;
     ends_of(&answers.into_iter().filter_map(|(node, answer)| Some((node, answer.ok()?))).collect())

@@ -211,6 +211,7 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
             transactions: TransactionApis {
                 journal: Default::default(),
                 journal_status: Default::default(),
+                given_up_offsets: Box::new(Vec::new),
                 restore_outcome: Default::default(),
                 config: Arc::clone(config),
                 shutdown: Arc::clone(&base.shutdown),

@@ -51,7 +51,20 @@ pub struct LogExpiry {
     pub raised_age_ms: i64,
 }
 
-/// [`Action::Status`] and [`Action::Expiries`] need Describe on the cluster, and all others need ClusterAction.
+/// Offsets of one replica whose damaged records an operator has given up.
+#[derive(Clone, PartialEq, Message)]
+pub struct GivenUpOffsets {
+    #[prost(bytes = "vec", tag = "1")]
+    pub topic_id: Vec<u8>,
+    #[prost(int32, tag = "2")]
+    pub index: i32,
+    #[prost(int64, tag = "3")]
+    pub start_offset: i64,
+    #[prost(int64, tag = "4")]
+    pub end_offset: i64,
+}
+
+/// [`Action::Status`], [`Action::Expiries`] and [`Action::Repairs`] need Describe on the cluster, and all others need ClusterAction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 #[repr(i32)]
 pub enum Action {
@@ -71,6 +84,8 @@ pub enum Action {
     Save = 9,
     /// Returns, as the end of each log, the highest offset of a DeleteRecords that the node remembers.
     Deletions = 10,
+    /// Returns the offsets that `repair` has given up in the node's replicas.
+    Repairs = 11,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -103,6 +118,9 @@ pub struct BackupReply {
     /// For [`Action::Status`]: the node's clock. Version 0.20.5 does not have it.
     #[prost(int64, optional, tag = "23")]
     pub now_ms: Option<i64>,
+    /// For [`Action::Repairs`], as far as the caller may describe the topics.
+    #[prost(message, repeated, tag = "24")]
+    pub given_up: Vec<GivenUpOffsets>,
 }
 
 /// The IDs of the topics whose closing a node had applied before it read the offsets.

@@ -26,8 +26,9 @@ use super::progress::{Observer, Progress};
 use super::schemas::is_registry;
 use crate::error::Error;
 use crate::point::{Point, parse_id};
+use crate::repairs;
 use copy::{Destination, PartitionCopy};
-use earlier::Earlier;
+use earlier::{Earlier, warn_of_repairs};
 use purges::YoungRecords;
 use source::{Naming, Source};
 
@@ -161,6 +162,15 @@ async fn create(
         manifest.summary.lacks.extend(purged.iter().map(|topic| lacks_deleted(&topic.name)));
     }
     complete(&mut manifest, copies, observer);
+    // A journal compares its bases itself.
+    if options.journal_id.is_none() && tells_expiries {
+        let holes = Box::pin(repairs::holes(&manifest.contents.topics, cluster)).await;
+        if !holes.is_empty() {
+            let mut noted = Box::pin(warn_of_repairs(holes, &manifest.summary, repository, observer)).await?;
+            noted.extend(manifest.summary.diverges_from.drain(..));
+            manifest.summary.diverges_from.extend(noted);
+        }
+    }
     Box::pin(tombstones::check(&mut manifest, &missed, compacted_for, cluster, observer)).await;
     repository.commit(&manifest).await?;
     let unchecked_bytes = if verifies { 0 } else { reused_bytes(&manifest, &destination.inventory) };

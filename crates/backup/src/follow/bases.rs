@@ -10,7 +10,7 @@ use chronik_state::backup::check::REREAD_BYTES_MAX;
 use chronik_state::backup::dispute::may_expire;
 use chronik_state::backup::journal::{Head, POINTS_KEPT_MS};
 use chronik_tier::ErrorKind;
-use chronik_tier::backup::{BackupError, Summary};
+use chronik_tier::backup::{BackupError, Summary, Topic};
 use chronik_units::text::harmless;
 use chronik_units::time::now_ms;
 use futures_util::future::LocalBoxFuture;
@@ -20,12 +20,13 @@ use tokio::time::Instant;
 use super::context::Context;
 use super::pinned_points::PinnedPoints;
 use crate::catalogue::{Catalogue, id_at};
+use crate::chain::is_damage;
 use crate::create::{self, Outcome};
-use crate::dispute;
 use crate::error::Error;
 use crate::options::{CreateOptions, TransferOptions};
 use crate::point::{LogKey, parse_id};
 use crate::progress::{Observer, Reading};
+use crate::{dispute, repairs};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -68,6 +69,8 @@ pub(super) struct Base {
     pub(super) expired_ids: Vec<String>,
     /// The time of the oldest base that stays.
     pub(super) oldest_ms: i64,
+    /// The records of earlier points that it lacks.
+    pub(super) gaps: Vec<String>,
 }
 
 /// The points and bases that the retention no longer needs.
@@ -188,6 +191,7 @@ async fn create(context: &Context<'_>, head: Head, heals: bool) -> Result<Base, 
             .map(|(index, partition)| ((parse_id(&topic.id), index), (partition.start_offset, partition.end_offset)))
     });
     let (bounds, number) = (bounds.collect(), head.number);
+    let gaps = Box::pin(gaps_of_repairs(context, &head, &manifest.contents.topics)).await?;
     let Expiry { oldest_point, expired_ids, oldest_ms } = find_expiry(context, head).await?;
     let Summary { id, point_ms, .. } = manifest.summary;
     Ok(Base {
@@ -198,7 +202,31 @@ async fn create(context: &Context<'_>, head: Head, heals: bool) -> Result<Base, 
         oldest_point,
         expired_ids,
         oldest_ms: oldest_ms.unwrap_or(point_ms),
+        gaps,
     })
+}
+
+/// The rounds compare only the end of a log, so the points keep given-up records until a base reads their offsets again.
+async fn gaps_of_repairs(context: &Context<'_>, head: &Head, topics: &[Topic]) -> Result<Vec<String>, Error> {
+    let holes = repairs::holes(topics, context.cluster).await;
+    if holes.is_empty() {
+        return Ok(Vec::new());
+    }
+    // A gap leaves the journal without a base for a moment.
+    let last_id = match &head.base_id {
+        None => own_bases(context, head)
+            .await?
+            .into_iter()
+            .rfind(|base| base.journal_number < Some(head.number))
+            .map(|base| base.id),
+        id => id.clone(),
+    };
+    let Some(id) = last_id else { return Ok(Vec::new()) };
+    let earlier = match context.repository.manifest(&id).await {
+        Err(error) if is_damage(&error) => Vec::new(),
+        read => read?.contents.topics,
+    };
+    repairs::gaps(&holes, &earlier, context.repository).await
 }
 
 /// Judges by the running time of `head`, and deletes nothing.

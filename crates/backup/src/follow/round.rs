@@ -480,6 +480,7 @@ impl<'a> Rounds<'a> {
             copy.log.start_offset = copy.log.start_offset.max(base.bounds.get(&copy.key).map_or(0, |bounds| bounds.0));
         }
         entry.head.adopt(&base.id, base.number);
+        entry.gaps.extend_from_slice(&base.gaps);
         entry.damage.take_if(|damage| damage.number <= base.number);
         (entry.oldest_base_ms, entry.newest_base_ms) = (Some(base.oldest_ms), Some(base.time_ms));
         if self.definitions.restore_sources.hold_expiry(&entry.head, base.oldest_point.as_ref(), &base.expired_ids) {

@@ -186,6 +186,10 @@ fn families(
         transactions: TransactionApis {
             journal: Default::default(),
             journal_status: Default::default(),
+            given_up_offsets: {
+                let stores = Arc::clone(&runtime.stores);
+                Box::new(move || stores.online().flat_map(|store| store.storage.given_up_offsets()).collect())
+            },
             restore_outcome: Default::default(),
             config: Arc::clone(&runtime.config),
             shutdown: Arc::clone(&runtime.shutdown),

@@ -6,6 +6,7 @@ use chronik_units::time::now_ms;
 
 use crate::follow::context::{Context, GAP_SHOWN_MS};
 use crate::point::{PAUSE_GAP, partition_of_records_gap};
+use crate::repairs;
 
 /// The log counts the other gaps of an entry.
 const REMARKS_MAX: usize = 20;
@@ -14,7 +15,7 @@ const ENTRIES_MAX: usize = 16;
 
 /// A base brings no deleted records back, and the later points restore without one. A purge or a retention may skip some at each point.
 pub(super) fn needs_base(gap: &str) -> bool {
-    gap != PAUSE_GAP && partition_of_records_gap(gap).is_none()
+    gap != PAUSE_GAP && partition_of_records_gap(gap).is_none() && !repairs::is_gap(gap)
 }
 
 /// The log names only the first of a partition's series of skipped records.

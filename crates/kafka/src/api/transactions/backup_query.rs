@@ -19,8 +19,8 @@ use chronik_state::metadata::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use chronik_state::partition::compaction::Expiry;
 use chronik_state::partition::leader::Proof;
 use chronik_wire::backup::{
-    self, Action, BackupQuery, BackupReply, ClosedTopics, CommittedPartition, CommittedTopic, LedPartition, LedTopic,
-    LogEnd, LogExpiry,
+    self, Action, BackupQuery, BackupReply, ClosedTopics, CommittedPartition, CommittedTopic, GivenUpOffsets,
+    LedPartition, LedTopic, LogEnd, LogExpiry,
 };
 use chronik_wire::messages::ListTransactionsResponse;
 use chronik_wire::{ErrorCode, message};
@@ -41,7 +41,7 @@ const COMMIT_POLL: Duration = Duration::from_millis(2);
 type Led = Vec<(Arc<Partition>, LedPartition)>;
 
 pub(super) async fn serve(request: &Request<'_, TransactionApis>, query: BackupQuery) -> ListTransactionsResponse {
-    let only_describes = matches!(query.action(), Action::Status | Action::Expiries);
+    let only_describes = matches!(query.action(), Action::Status | Action::Expiries | Action::Repairs);
     let needed = if only_describes { Operation::Describe } else { Operation::ClusterAction };
     // A refusal is no denial for the audit trail: commands try this, and go on without it.
     if !request.access().allows(needed, Resource::Cluster) {
@@ -63,6 +63,10 @@ pub(super) async fn serve(request: &Request<'_, TransactionApis>, query: BackupQ
         Action::FinalEnds => final_ends(apis).await,
         Action::Expiries => {
             reply.expiries = expiries(request, query.logs).await;
+            Led::new()
+        }
+        Action::Repairs => {
+            reply.given_up = given_up(request);
             Led::new()
         }
         Action::Save => {
@@ -216,6 +220,19 @@ async fn deleted(apis: &TransactionApis) -> Led {
         found.end_offset > 0
     });
     led
+}
+
+fn given_up(request: &Request<'_, TransactionApis>) -> Vec<GivenUpOffsets> {
+    let image = request.apis.metadata.image();
+    let sees = |log: &LogId| image.topic_by_id(log.topic).is_some_and(|topic| request.access().sees_topic(&topic.name));
+    let seen = (request.apis.given_up_offsets)().into_iter().filter(|(log, _)| sees(log));
+    seen.map(|(log, offsets)| GivenUpOffsets {
+        topic_id: log.topic.0.to_vec(),
+        index: log.partition,
+        start_offset: offsets.start,
+        end_offset: offsets.end,
+    })
+    .collect()
 }
 
 /// Leaves out the partitions of which this node has no replica, or whose topic the caller may not describe.

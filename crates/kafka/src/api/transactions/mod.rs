@@ -10,6 +10,7 @@ pub(crate) mod list_transactions;
 pub(crate) mod txn_offset_commit;
 pub(crate) mod write_txn_markers;
 
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use chronik_controller::metadata::Metadata;
@@ -19,7 +20,10 @@ use chronik_coordinator::transaction::TransactionCoordinator;
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_runtime::config::Config;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_state::ids::{LogId, Offset};
 use chronik_wire::backup::{JournalStatus, RestoreOutcome};
+
+type GivenUp = Vec<(LogId, Range<Offset>)>;
 
 /// The parts that the handlers of the transaction APIs use.
 pub struct TransactionApis {
@@ -37,6 +41,8 @@ pub struct TransactionApis {
     pub group_coordinator: Arc<GroupCoordinator>,
     /// Keeps the transactions.
     pub transaction_coordinator: Arc<TransactionCoordinator>,
+    /// Returns the offsets that `repair` has given up on this node.
+    pub given_up_offsets: Box<dyn Fn() -> GivenUp + Send + Sync>,
     /// A node with a continuous backup sets it before the first request.
     pub journal: OnceLock<Arc<dyn crate::journal::JournalService>>,
     /// Describes the continuous backup. A node that has one sets it before the first request.

@@ -1,0 +1,85 @@
+"""`repair` gives up records in the middle of a log, which a backup or a journal has."""
+
+from harness import commands
+from harness.backups import Backups
+from harness.context import equal, eventually
+from harness.journal import Journal, produce_lines, restored_values
+from harness.records import produce_all
+from harness.registry import breadth, case
+from harness.store import Directory
+
+OWN = {"fresh": True, "only_chronik": True, "timeout_s": 300}
+VALUES = ["first", "the lost value", "last"]
+
+
+def fill(cx, topic):
+    producer = cx.producer(compression_type="none")
+    for number, value in enumerate(VALUES):
+        produce_all(producer, topic, [(str(number), value)])
+    return topic
+
+
+def give_up_the_middle(cx):
+    node = cx.broker
+    node.stop()
+    commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
+    for path in (node.data_dir / "topics").rglob("*.log"):
+        path.write_bytes(path.read_bytes().replace(b"the lost value", b"the LOST value"))
+    commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False)
+    node.start()
+
+
+def keeps_the_last_copy(cx, policy, *options):
+    backups = Backups(cx, Directory(cx))
+    fill(cx, cx.topic(name="orders", configs={"cleanup.policy": policy}))
+    first = backups("create")["backup"]
+    give_up_the_middle(cx)
+    warnings = ["`repair` has given up" in " ".join(backups.run("create", *options).error.split()) for _ in range(2)]
+    equal(warnings, [True, False])
+    said = " ".join(backups.run("delete", "--keep", 1, "--yes").error.split())
+    assert f"backup {first} stays, because it has records" in said and "cleanup.policy" not in said, said
+    backups("verify", first)
+
+
+@case(**OWN)
+def the_rotation_keeps_the_last_backup_of_given_up_keys(cx):
+    keeps_the_last_copy(cx, "compact")
+
+
+@breadth
+@case(**OWN)
+def a_full_backup_notes_given_up_records_too(cx):
+    keeps_the_last_copy(cx, "delete", "--full")
+
+
+def reports_one_gap(cx, is_in_base):
+    journal = Journal(cx, Directory(cx), base_interval="1s" if is_in_base else "1h").start()
+    topic = cx.topic(name="orders")
+    journal.wait()
+    fill(cx, topic)
+    journal.wait()
+
+    def await_bases(count):
+        for _ in range(count):
+            known = journal.head()["base_id"]
+            eventually(lambda known=known: produce_lines(cx, topic, "more") or journal.head()["base_id"] != known, "a base is adopted", 90)
+
+    await_bases(2 * is_in_base)
+    before = journal.wait()
+    journal.attach(cx.broker, base_interval="1s")
+    give_up_the_middle(cx)
+    await_bases(3)
+    journal.problem("BACKUP_GAP", "offsets 1 to 1 of orders-0 were given up")
+    equal(len(journal.backups("verify")["gaps"]), 1)
+    equal(restored_values(cx, journal, topic, "--until", before)[:3], VALUES)
+
+
+@case(**OWN)
+def a_base_that_drops_given_up_records_is_a_gap(cx):
+    reports_one_gap(cx, is_in_base=True)
+
+
+@breadth
+@case(**OWN)
+def so_is_one_that_drops_records_of_entries(cx):
+    reports_one_gap(cx, is_in_base=False)
