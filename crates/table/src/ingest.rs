@@ -171,10 +171,7 @@ impl OpenTable<'_> {
             (converter.progress.complete_ms, converter.progress.is_first_copy) = (ends.asked_ms, false);
         }
         if is_complete && converter.progress.has_open_gaps() {
-            let stable_ends = match converter.progress.compacted_ends == self.progress.compacted_ends {
-                true => ends.offsets.clone(),
-                false => context.tables.source.offsets(topic, OffsetQuery::LATEST).await,
-            };
+            let stable_ends = context.tables.source.offsets(topic, OffsetQuery::LATEST).await;
             let stable_ends = Vec::from_iter(stable_ends.into_iter().map(|end| end.unwrap_or(Offset::MAX)));
             converter.progress.close_gaps(&stable_ends);
         }
@@ -186,7 +183,8 @@ impl OpenTable<'_> {
         let ends_first_copy = is_complete && self.progress.is_first_copy;
         let is_inherited = self.record.head.topic_id != self.progress.topic_id;
         let is_due = has_new_epochs || is_inherited || ends_first_copy || counts_keys || self.progress.sequence == 0;
-        if has_moved || is_due || is_resuming {
+        let closes_gaps = self.progress.has_open_gaps() && !converter.progress.has_open_gaps();
+        if has_moved || is_due || is_resuming || closes_gaps {
             self.commit_rows(compute(converter, Converter::finish).await?, is_complete).await?;
             self.publish().await?;
         } else {

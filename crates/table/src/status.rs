@@ -193,7 +193,7 @@ fn recorded(image: &Image, name: &str) -> Option<TableStatus> {
         let verb = if state == "waiting" && settings.is_some() { "rows may outlast" } else { "no row expires by" };
         format!("{verb} {RETENTION_CONFIG} while the table is {state}")
     });
-    let old = (may_be_old && state == "starting").then(|| OLD_FIGURES.to_owned());
+    let old = (may_be_old && ["starting", "waiting"].contains(&state)).then(|| OLD_FIGURES.to_owned());
     let remarks = trouble.into_iter().chain(old).chain(flaws).chain(for_readers).chain(unexpired);
     Some(TableStatus {
         topic: name.to_owned(),
