@@ -10,6 +10,7 @@ use chronik_state::backup::exposure::Protection;
 use chronik_state::backup::journal::Head;
 use chronik_state::backup::{RESTORE_CONFIG, restored_group_offset};
 use chronik_state::metadata::schemas::SCHEMAS_TOPIC;
+use chronik_state::metadata::topic_name;
 use chronik_tier::backup::{Contents, Manifest, Repository, Topic};
 use chronik_units::text::{harmless, listed};
 use chronik_units::time::rfc3339;
@@ -259,8 +260,7 @@ async fn reduce(
         topic.configs.insert(RESTORE_CONFIG.to_owned(), format!("{} {label}{until}", topic.name));
     }
     let metadata = cluster.metadata(Topics::All).await?;
-    let nodes = metadata.brokers.len() as i16;
-    warnings::of_topics(options, &summary, &contents.topics, nodes, observer);
+    warnings::of_earlier_backup(options, &summary, &contents.topics, observer);
     rename(options, &mut contents)?;
     let is_named = options.transfer.topics.iter().any(|name| name == SCHEMAS_TOPIC);
     let mut compared = schema_ids::Findings::default();
@@ -332,6 +332,10 @@ async fn reduce(
         schema_ids::guard_former_mirrors(&mut compared, &contents, options.restores(Part::Links));
     }
     summary.lacks.extend(compared.lacks);
+    let nodes = metadata.brokers.len() as i16;
+    if options.replication_factor.is_none() {
+        warnings::of_fewer_replicas(&contents.topics, &metadata, observer);
+    }
     for topic in &mut contents.topics {
         topic.replication_factor = options.replication_factor.unwrap_or(topic.replication_factor.min(nodes));
     }
@@ -425,6 +429,12 @@ fn rename(options: &RestoreOptions, contents: &mut Contents) -> Result<(), Error
     let (mut by_old_name, mut new_names) = (BTreeMap::new(), BTreeSet::new());
     for topic in &mut contents.topics {
         let name = options.new_name(&topic.name);
+        if name != topic.name && topic_name::is_internal(&name) {
+            return Err(Error::NeedsChoice {
+                what: format!("topic `{}` would get the name of the internal topic `{name}`", topic.name),
+                fix: "choose another name".to_owned(),
+            });
+        }
         if !new_names.insert(name.clone()) {
             return Err(Error::SameName(name));
         }

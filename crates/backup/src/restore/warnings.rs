@@ -95,23 +95,35 @@ pub(super) fn of_group_configs(
     }
 }
 
-pub(super) fn of_topics(
+pub(super) fn of_earlier_backup(
     options: &RestoreOptions,
     summary: &Summary,
     topics: &[Topic],
-    nodes: i16,
     observer: &dyn Observer,
 ) {
-    let warn = |text: &str, applies: &dyn Fn(&Topic) -> bool| {
-        let names: Vec<&str> = topics.iter().filter(|topic| applies(topic)).map(|topic| topic.name.as_str()).collect();
-        if !names.is_empty() {
-            observer.remark(&format!("warning: {}: {text}", listed("topic", &names)));
+    let names = Vec::from_iter(topics.iter().map(|topic| topic.name.as_str()));
+    if !names.is_empty() && options.until_ms.is_some_and(|time_ms| time_ms > summary.point_ms) {
+        observer.remark(&format!("warning: {}: the backup is older than --until", listed("topic", &names)));
+    }
+}
+
+/// The topics of an earlier run keep their replicas, whichever nodes run now.
+pub(super) fn of_fewer_replicas(topics: &[Topic], live: &Metadata, observer: &dyn Observer) {
+    let (mut new, mut begun) = (Vec::new(), Vec::new());
+    for topic in topics.iter().filter(|topic| !schemas::is_registry(topic)) {
+        let found =
+            live.topics.get(&topic.name).and_then(|found| found.partitions.iter().map(|it| it.replicas.len()).min());
+        if found.unwrap_or(live.brokers.len()) < topic.replication_factor.max(0) as usize {
+            if found.is_some() { &mut begun } else { &mut new }.push(topic.name.as_str());
         }
-    };
-    warn("the cluster has fewer nodes than the backup has replicas", &|topic| {
-        options.replication_factor.is_none() && topic.replication_factor > nodes
-    });
-    warn("the backup is older than --until", &|_| options.until_ms.is_some_and(|time_ms| time_ms > summary.point_ms));
+    }
+    let texts = [
+        (new, "the cluster has fewer nodes than the backup has replicas"),
+        (begun, "it exists with fewer replicas than the backup has, and this run adds none"),
+    ];
+    for (names, text) in texts.into_iter().filter(|(names, _)| !names.is_empty()) {
+        observer.remark(&format!("warning: {}: {text}", listed("topic", &names)));
+    }
 }
 
 /// Takes the topics as they were saved, before `--set`.
