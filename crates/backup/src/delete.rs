@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_state::backup::expired_backups;
 use chronik_state::clock::is_ahead;
-use chronik_tier::backup::{BackupError, Inventory, Purpose, Repository, Summary};
+use chronik_tier::backup::{BackupError, Inventory, Purpose, Repository, Summary, is_id};
 use chronik_units::text::harmless;
 use chronik_units::time::now_ms;
 
@@ -39,24 +39,24 @@ struct Retention {
 
 /// Deletes those of the bases that no restore has pinned, under a lease on the store, and returns the deleted chunks.
 pub(crate) async fn run(repository: &Repository, ids: &[String], observer: &dyn Observer) -> Result<Inventory, Error> {
-    let deletion = async {
-        let pins = Pins::load(repository, Clock::Both).await?;
+    let deletion = |lease_key: String| async move {
+        let pins = Pins::load(repository, Clock::Both { lease_key: &lease_key }).await?;
         let ids = Vec::from_iter(ids.iter().filter(|id| !pins.spares(id, observer)).cloned());
         remove(repository, &ids, &pins).await
     };
-    with_lease(repository, Purpose::Delete, Box::pin(deletion), observer).await
+    with_lease(repository, Purpose::Delete, |key| Box::pin(deletion(key)), observer).await
 }
 
 impl Choice {
     /// Deletes the backups and returns their chunks. It takes those out of `ids` that are needed because a kept one has gone since,
     /// or a restore has begun.
     pub async fn delete(&mut self, repository: &Repository, observer: &dyn Observer) -> Result<Inventory, Error> {
-        let deletion = async {
-            let pins = self.narrow(repository, Clock::Both, observer).await?;
+        let deletion = |lease_key: String| async move {
+            let pins = self.narrow(repository, Clock::Both { lease_key: &lease_key }, observer).await?;
             check_base(repository).await?;
             other_backups::name_damaged(repository, remove(repository, &self.ids, &pins).await).await
         };
-        with_lease(repository, Purpose::Delete, Box::pin(deletion), observer).await
+        with_lease(repository, Purpose::Delete, |key| Box::pin(deletion(key)), observer).await
     }
 
     /// Returns the chunks that [`Choice::delete`] would delete, and the number of pins.
@@ -71,7 +71,12 @@ impl Choice {
         Ok((other_backups::name_damaged(repository, unused).await?, pins.of(&self.ids).count()))
     }
 
-    async fn narrow(&mut self, repository: &Repository, clock: Clock, observer: &dyn Observer) -> Result<Pins, Error> {
+    async fn narrow(
+        &mut self,
+        repository: &Repository,
+        clock: Clock<'_>,
+        observer: &dyn Observer,
+    ) -> Result<Pins, Error> {
         let pins = Pins::load(repository, clock).await?;
         let Some(Retention { keep, before_ms, kept }) = &self.retention else { return Ok(pins) };
         self.ids.retain(|id| !pins.spares(id, observer));
@@ -141,6 +146,8 @@ pub async fn expired(
     observer: &dyn Observer,
 ) -> Result<Choice, Error> {
     let mut summaries = Catalogue::load(repository).await?.complete()?;
+    // An operator has given it a name of its own.
+    summaries.retain(|summary| is_id(&summary.id));
     // A journal expires its own bases.
     let is_base = |summary: &Summary| summary.journal_number.is_some();
     if summaries.iter().any(is_base) && Chain::new(repository).journal.last_number().await? > 0 {

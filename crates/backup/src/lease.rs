@@ -15,17 +15,17 @@ const ACQUIRE_PATIENCE: Duration = Duration::from_secs(5);
 const BUSY_RETRIES: u32 = 5;
 const BUSY_PAUSE: Duration = Duration::from_secs(2);
 
-/// Runs `work` under a lease, which is also released after an interruption. It stays while a change may still take effect: a late
+/// Runs `work` with the key of a lease, which is also released after an interruption. It stays while a change may still take effect: a late
 /// deletion could hit a chunk of the next backup, and a late manifest could name chunks that a deletion has found unused.
-pub(crate) async fn with_lease<T>(
+pub(crate) async fn with_lease<'w, T>(
     repository: &Repository,
     purpose: Purpose,
-    work: LocalBoxFuture<'_, Result<T, Error>>,
+    work: impl FnOnce(String) -> LocalBoxFuture<'w, Result<T, Error>>,
     observer: &dyn Observer,
 ) -> Result<T, Error> {
     let mut interrupted = observer.interrupted();
     let mut lease = acquire(repository, purpose, &mut interrupted).await?;
-    let unsettled = repository.store.unsettled_changes();
+    let (unsettled, work) = (repository.store.unsettled_changes(), work(lease.key().to_owned()));
     let result = tokio::select! {
         biased;
         error = lease.keep() => Err(error.into()),

@@ -52,6 +52,22 @@ def a_full_backup_notes_given_up_records_too(cx):
     keeps_the_last_copy(cx, "delete", "--full")
 
 
+@breadth
+@case(**OWN)
+def a_backup_that_has_not_learnt_of_a_repair_hides_it_from_no_later_one(cx):
+    backups, node = Backups(cx, Directory(cx)), cx.broker
+    fill(cx, cx.topic(name="orders", configs={"cleanup.policy": "compact"}))
+    first = backups("create")["backup"]
+    give_up_the_middle(cx)
+    [path] = node.data_dir.rglob("given-up")
+    for source, target in (path, cx.directory / "aside"), (cx.directory / "aside", path):
+        node.stop()
+        source.rename(target)
+        node.start()
+        said = backups.run("create").error
+        equal(f"backup {first} has records" in said, target == path)
+
+
 def reports_one_gap(cx, is_in_base):
     journal = Journal(cx, Directory(cx), base_interval="1s" if is_in_base else "1h").start()
     topic = cx.topic(name="orders")

@@ -5,7 +5,7 @@ import signal
 from harness import commands
 from harness.backups import Backups, commit, destroy
 from harness.context import equal, eventually
-from harness.journal import Journal, produce_lines
+from harness.journal import Journal, produce_lines, topic_values
 from harness.registry import breadth, case
 from harness.store import Directory
 
@@ -61,3 +61,38 @@ def a_hidden_topic_is_not_called_deleted(cx):
     commands.run(cx, "acl", "add", "--user", "owner", "--operation", "Read", "--topic", "secret")
     said = journal.backups.run("restore", "secret", "--prefix", "copy.", code=None)
     assert "hidden from this user" in said.error and "before the deletion" not in said.out + said.error, said
+
+
+@case(fresh=True, only_chronik=True, timeout_s=300)
+def a_copied_manifest_stands_for_no_other_backup(cx):
+    backups, ids = Backups(cx, Directory(cx)), []
+    cx.topic(name="orders")
+    for value in "abc":
+        produce_lines(cx, "orders", value)
+        ids.append(backups("create")["backup"])
+    oldest = backups.store.read(f"backups/manifests/{ids[0]}.manifest")
+    backups.store.write("backups/manifests/before-upgrade.manifest", oldest)
+    equal(backups("restore", "--prefix", "new.")["backup"], ids[2])
+    backups.run("delete", "--keep", 1, "--yes")
+    equal(sorted(backups.store.keys("backups/manifests/")), [f"backups/manifests/{name}.manifest" for name in (ids[2], "before-upgrade")])
+    backups("restore", "--backup", "before-upgrade", "--prefix", "old.")
+    equal([topic_values(cx, name) for name in ("old.orders", "new.orders")], [["a"], ["a", "b", "c"]])
+    backups.store.write(f"backups/manifests/{ids[2]}.manifest", oldest)
+    for command in ("verify", ids[2]), ("restore", "--backup", ids[2], "--prefix", "other."):
+        ended = backups.run(*command, code=None)
+        assert ended.code != commands.DONE and f"contents of backup {ids[0]}" in " ".join((ended.out + ended.error).split()), ended
+    assert "internal topic" in backups.run("restore", "--backup", "before-upgrade", "--rename", "orders=__transaction_state", code=commands.REFUSED).error
+
+
+@breadth
+@case(nodes=3, fresh=True, only_chronik=True, timeout_s=300)
+def a_continued_restore_warns_by_the_replicas_of_its_topics(cx):
+    backups = Backups(cx, store := Directory(cx))
+    commands.run(cx, "topic", "create", "orders", "--replication-factor", 3)
+    produce_lines(cx, "orders", "a")
+    backups("create")
+    [(key, data)] = [(key, store.read(key)) for key in backups.chunks()]
+    store.write(key, data[:-1])
+    assert "stay closed" in backups.run("restore", "--prefix", "few.", "--replication-factor", 2, code=None).error
+    store.write(key, data)
+    assert "fewer replicas" in backups.run("restore", "--prefix", "few.").error

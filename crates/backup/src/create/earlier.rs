@@ -6,10 +6,8 @@ use chronik_tier::backup::{BackupError, Repository, Summary, Topic};
 use chronik_units::text::{harmless, listed};
 
 use crate::catalogue::Catalogue;
-use crate::chain::is_damage;
 use crate::error::Error;
 use crate::progress::Observer;
-use crate::repairs::Hole;
 
 #[derive(Default)]
 pub(super) struct Earlier {
@@ -69,42 +67,4 @@ impl Earlier {
         }
         noted.into_iter().collect()
     }
-}
-
-/// Names the last backups of the job of `new` that have records in its `holes`. Returns their IDs.
-pub(super) async fn warn_of_repairs(
-    mut holes: Vec<Hole<'_>>,
-    new: &Summary,
-    repository: &Repository,
-    observer: &dyn Observer,
-) -> Result<BTreeSet<String>, Error> {
-    let mut summaries = Catalogue::load(repository).await?.summaries;
-    summaries.retain(|summary| summary.series().job == new.series().job);
-    summaries.sort_by_key(|summary| summary.point_ms <= new.point_ms);
-    let mut noted = BTreeSet::new();
-    for summary in summaries.iter().rev() {
-        if holes.is_empty() {
-            break;
-        }
-        let topics = match repository.manifest(&summary.id).await {
-            Err(error) if is_damage(&error) => continue,
-            read => read?.contents.topics,
-        };
-        let mut names = BTreeSet::new();
-        for topic in &topics {
-            for hole in Vec::from_iter(holes.extract_if(.., |hole| hole.topic.id == topic.id)) {
-                names.extend(hole.is_filled_in(topic, repository).await?.then_some(topic.name.as_str()));
-            }
-        }
-        if !names.is_empty() {
-            observer.remark(&harmless(&format!(
-                "warning: backup {} has records of {} that `repair` has given up, and this backup lacks. Restore them from that \
-                 backup under a prefix",
-                summary.id,
-                listed("topic", &Vec::from_iter(names))
-            )));
-            noted.insert(summary.id.clone());
-        }
-    }
-    Ok(noted)
 }

@@ -26,9 +26,8 @@ use super::progress::{Observer, Progress};
 use super::schemas::is_registry;
 use crate::error::Error;
 use crate::point::{Point, parse_id};
-use crate::repairs;
 use copy::{Destination, PartitionCopy};
-use earlier::{Earlier, warn_of_repairs};
+use earlier::Earlier;
 use purges::YoungRecords;
 use source::{Naming, Source};
 
@@ -70,7 +69,11 @@ pub async fn run(
             attempts += 1;
         }
     });
-    if options.transfer.dry_run { work.await } else { with_lease(repository, Purpose::Create, work, observer).await }
+    if options.transfer.dry_run {
+        work.await
+    } else {
+        with_lease(repository, Purpose::Create, |_| work, observer).await
+    }
 }
 
 /// Returns none if compaction has overtaken the point, or may have removed a tombstone before it was read.
@@ -162,14 +165,8 @@ async fn create(
         manifest.summary.lacks.extend(purged.iter().map(|topic| lacks_deleted(&topic.name)));
     }
     complete(&mut manifest, copies, observer);
-    // A journal compares its bases itself.
-    if options.journal_id.is_none() && tells_expiries {
-        let holes = Box::pin(repairs::holes(&manifest.contents.topics, cluster)).await;
-        if !holes.is_empty() {
-            let mut noted = Box::pin(warn_of_repairs(holes, &manifest.summary, repository, observer)).await?;
-            noted.extend(manifest.summary.diverges_from.drain(..));
-            manifest.summary.diverges_from.extend(noted);
-        }
+    if tells_expiries {
+        Box::pin(crate::repairs::note(&mut manifest, cluster, repository, observer)).await;
     }
     Box::pin(tombstones::check(&mut manifest, &missed, compacted_for, cluster, observer)).await;
     repository.commit(&manifest).await?;

@@ -75,6 +75,7 @@ pub(super) async fn take(
         version: Summary::VERSION,
         id: id_at(point_ms),
         diverges_from: Vec::new(),
+        given_up: Vec::new(),
         point_ms,
         cluster_id: cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default(),
         selection: sorted(options.topics.iter().cloned().collect()),

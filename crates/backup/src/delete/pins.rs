@@ -11,10 +11,12 @@ use crate::progress::Observer;
 
 /// The clock by which pins expire.
 #[derive(Clone, Copy)]
-pub(super) enum Clock {
+pub(super) enum Clock<'a> {
     Local,
     /// The earlier of that and the store's, because either may have been ahead. Only the holder of a lease knows the store's.
-    Both,
+    Both {
+        lease_key: &'a str,
+    },
 }
 
 pub(super) struct Pins {
@@ -24,11 +26,11 @@ pub(super) struct Pins {
 }
 
 impl Pins {
-    pub(super) async fn load(repository: &Repository, clock: Clock) -> Result<Pins, Error> {
+    pub(super) async fn load(repository: &Repository, clock: Clock<'_>) -> Result<Pins, Error> {
         let (pins, time_ms) = match clock {
             Clock::Local => (Pin::list(&repository.store).await?.pins, now_ms()),
-            Clock::Both => {
-                let PinListing { pins, store_ms } = Pin::list_in_deletion(&repository.store).await?;
+            Clock::Both { lease_key } => {
+                let PinListing { pins, store_ms } = Pin::list_under_lease(&repository.store, lease_key).await?;
                 (pins, store_ms.min(now_ms()))
             }
         };

@@ -10,7 +10,7 @@ use chronik_state::backup::check::REREAD_BYTES_MAX;
 use chronik_state::backup::dispute::may_expire;
 use chronik_state::backup::journal::{Head, POINTS_KEPT_MS};
 use chronik_tier::ErrorKind;
-use chronik_tier::backup::{BackupError, Summary, Topic};
+use chronik_tier::backup::{BackupError, Summary};
 use chronik_units::text::harmless;
 use chronik_units::time::now_ms;
 use futures_util::future::LocalBoxFuture;
@@ -20,7 +20,6 @@ use tokio::time::Instant;
 use super::context::Context;
 use super::pinned_points::PinnedPoints;
 use crate::catalogue::{Catalogue, id_at};
-use crate::chain::is_damage;
 use crate::create::{self, Outcome};
 use crate::error::Error;
 use crate::options::{CreateOptions, TransferOptions};
@@ -191,7 +190,7 @@ async fn create(context: &Context<'_>, head: Head, heals: bool) -> Result<Base, 
             .map(|(index, partition)| ((parse_id(&topic.id), index), (partition.start_offset, partition.end_offset)))
     });
     let (bounds, number) = (bounds.collect(), head.number);
-    let gaps = Box::pin(gaps_of_repairs(context, &head, &manifest.contents.topics)).await?;
+    let gaps = Box::pin(gaps_of_repairs(context, &head, &manifest.summary)).await?;
     let Expiry { oldest_point, expired_ids, oldest_ms } = find_expiry(context, head).await?;
     let Summary { id, point_ms, .. } = manifest.summary;
     Ok(Base {
@@ -207,26 +206,14 @@ async fn create(context: &Context<'_>, head: Head, heals: bool) -> Result<Base, 
 }
 
 /// The rounds compare only the end of a log, so the points keep given-up records until a base reads their offsets again.
-async fn gaps_of_repairs(context: &Context<'_>, head: &Head, topics: &[Topic]) -> Result<Vec<String>, Error> {
-    let holes = repairs::holes(topics, context.cluster).await;
-    if holes.is_empty() {
+async fn gaps_of_repairs(context: &Context<'_>, head: &Head, base: &Summary) -> Result<Vec<String>, Error> {
+    if base.given_up.is_empty() {
         return Ok(Vec::new());
     }
-    // A gap leaves the journal without a base for a moment.
-    let last_id = match &head.base_id {
-        None => own_bases(context, head)
-            .await?
-            .into_iter()
-            .rfind(|base| base.journal_number < Some(head.number))
-            .map(|base| base.id),
-        id => id.clone(),
-    };
-    let Some(id) = last_id else { return Ok(Vec::new()) };
-    let earlier = match context.repository.manifest(&id).await {
-        Err(error) if is_damage(&error) => Vec::new(),
-        read => read?.contents.topics,
-    };
-    repairs::gaps(&holes, &earlier, context.repository).await
+    let mut earlier = own_bases(context, head).await?;
+    // A later one was never adopted, and has reported nothing.
+    earlier.retain(|it| it.id != base.id && it.journal_number <= Some(head.base_number));
+    Ok(repairs::gaps(base, &earlier))
 }
 
 /// Judges by the running time of `head`, and deletes nothing.

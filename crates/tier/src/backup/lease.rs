@@ -51,10 +51,14 @@ impl<'a> Lease<'a> {
 
     /// Returns the keys of the deletions that may be running. The caller has just written `own_key`, which tells the time of the store.
     pub async fn of_deletions(store: &Store, own_key: &str) -> Result<BTreeSet<String>, StoreError> {
-        let is_own = |key: &str| key == own_key;
-        let objects = list_showing(store, (&format!("pin {own_key}"), &is_own), PIN_LISTINGS_MAX).await?;
-        let now_ms = objects.iter().find(|object| is_own(&object.key)).map_or(0, |own| own.modified_ms);
-        Ok(valid_keys(&objects, now_ms).filter(|key| is_of_deletion(key)).cloned().collect())
+        let (objects, prefix) = (list_showing(store, own_key, PIN_LISTINGS_MAX).await?, prefix_of(Purpose::Delete));
+        let now_ms = objects.iter().find(|object| object.key == own_key).map_or(0, |own| own.modified_ms);
+        Ok(valid_keys(&objects, now_ms).filter(|key| key.starts_with(&prefix)).cloned().collect())
+    }
+
+    /// A renewal under a new key leaves this one in the store.
+    pub fn key(&self) -> &str {
+        &self.key
     }
 
     /// Renews the lease. Returns only when half of its duration has passed without a renewal: the command must stop then.
@@ -97,8 +101,7 @@ impl<'a> Lease<'a> {
     /// Fails with [`BackupError::Busy`] while a command with the other purpose has a lease. After a failure the caller releases its own.
     pub async fn check_others(&self) -> Result<(), BackupError> {
         let now_ms = self.store.head(&self.key).await?.modified_ms;
-        let is_own = |key: &str| key == self.key;
-        let objects = list_showing(self.store, (&format!("lease {}", self.key), &is_own), LISTINGS_MAX).await?;
+        let objects = list_showing(self.store, &self.key, LISTINGS_MAX).await?;
         if let Some(other) = valid_keys(&objects, now_ms).find(|key| !key.starts_with(&self.prefix)) {
             return Err(BackupError::Busy(other.clone()));
         }
@@ -110,30 +113,17 @@ impl<'a> Lease<'a> {
     }
 }
 
-/// Lists the leases and pins for the holder of a lease for deletion.
-pub(super) async fn list_in_deletion(store: &Store) -> Result<Vec<Object>, StoreError> {
-    list_showing(store, ("lease of this deletion", &is_of_deletion), LISTINGS_MAX).await
-}
-
 /// Lists the leases and pins until they show the caller's own. A listing that lacks that one may lack any other.
-async fn list_showing(
-    store: &Store,
-    (own, is_own): (&str, &(dyn Fn(&str) -> bool + Sync)),
-    listings_max: usize,
-) -> Result<Vec<Object>, StoreError> {
+pub(super) async fn list_showing(store: &Store, own_key: &str, listings_max: usize) -> Result<Vec<Object>, StoreError> {
     for _ in 0..listings_max {
         let objects = store.list(LEASES).await?;
-        if objects.iter().any(|object| is_own(&object.key)) {
+        if objects.iter().any(|object| object.key == own_key) {
             return Ok(objects);
         }
         sleep(LISTING_PAUSE).await;
     }
-    let why = format!("the store does not list the new {own}, so it may hide those of other commands too");
+    let why = format!("the store does not list the new object {own_key}, so it may hide those of other commands too");
     Err(StoreError::new(ErrorKind::Unavailable, why))
-}
-
-fn is_of_deletion(key: &str) -> bool {
-    is_lease(key) && key.starts_with(&prefix_of(Purpose::Delete))
 }
 
 /// Returns whether a key is that of a lease, or of the mark of its end.

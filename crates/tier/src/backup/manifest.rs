@@ -47,9 +47,12 @@ pub struct Summary {
     /// The running time of that journal when the base began, by which it expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub journal_running_ms: Option<i64>,
-    /// The IDs of earlier backups with compacted records that the cluster had lost by this one, while they exist. Compaction may have removed all other traces.
+    /// The IDs of earlier backups with compacted or given-up records that the cluster had lost by this one, while they exist. Compaction may have removed all other traces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diverges_from: Vec<String>,
+    /// The offsets that `repair` has given up and this backup lacks, each after the ID of its topic. They are not reported again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub given_up: Vec<String>,
     pub topics: usize,
     /// Of all chunks, including those that other backups share.
     pub size_bytes: u64,

@@ -18,7 +18,7 @@ pub use manifest::{
 };
 pub use pin::{BACKUP_PIN_MS, Pin, PinListing, Pinned};
 pub use replay::{Replay, first_after, has_earlier, has_marker_at};
-pub use repository::{Inventory, Repository};
+pub use repository::{Inventory, Repository, is_id};
 
 use crate::StoreError;
 

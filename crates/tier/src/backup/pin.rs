@@ -9,8 +9,8 @@ use bytes::Bytes;
 use chronik_state::backup::journal::POINTS_KEPT_MS;
 
 use super::checksum;
-use super::lease::{LEASES, list_in_deletion, store_time_ms};
-use super::repository::ROOT;
+use super::lease::{LEASES, list_showing, store_time_ms};
+use super::repository::{LISTINGS_MAX, ROOT};
 use crate::{ErrorKind, Object, Store, StoreError};
 
 /// The pin of a backup ends so long after it was last written.
@@ -67,9 +67,9 @@ impl Pin {
         Ok(PinListing::of(&store.list(LEASES).await?))
     }
 
-    /// For the holder of a lease for deletion. Fails unless a listing shows that lease.
-    pub async fn list_in_deletion(store: &Store) -> Result<PinListing, StoreError> {
-        Ok(PinListing::of(&list_in_deletion(store).await?))
+    /// For the holder of a lease. Fails unless a listing shows that lease.
+    pub async fn list_under_lease(store: &Store, lease_key: &str) -> Result<PinListing, StoreError> {
+        Ok(PinListing::of(&list_showing(store, lease_key, LISTINGS_MAX).await?))
     }
 
     /// Returns the time at which the pin ends unless it is renewed. A pinned point keeps all later ones, so its pin is short.

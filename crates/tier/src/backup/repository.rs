@@ -47,15 +47,20 @@ impl Repository {
         let names = keys.iter().filter_map(|key| manifest_name(key));
         let mut ids = Vec::new();
         for name in names {
-            // A manifest that an operator has renamed must still keep its chunks.
-            let is_own = is_id(name)
-                || match self.summary(name).await {
-                    Ok(_) | Err(BackupError::Version { .. }) => true,
+            // A manifest that an operator has renamed or copied must still keep its chunks, and its place in time.
+            let original = match is_id(name) {
+                true => Some(name.to_owned()),
+                false => match self.stored_summary(name).await {
+                    Ok(summary) => Some(summary.id),
+                    Err(BackupError::Version { .. }) => Some(name.to_owned()),
                     Err(BackupError::Store(error)) => return Err(error),
-                    Err(_) => false,
-                };
-            ids.extend(is_own.then(|| name.to_owned()));
+                    Err(_) => None,
+                },
+            };
+            ids.extend(original.map(|original| (original, is_id(name), name.to_owned())));
         }
+        ids.sort_unstable();
+        let ids = Vec::from_iter(ids.into_iter().map(|(.., name)| name));
         self.seen_ids().extend(ids.iter().cloned());
         Ok(ids)
     }
@@ -67,17 +72,22 @@ impl Repository {
     }
 
     pub async fn summary(&self, id: &str) -> Result<Summary, BackupError> {
+        named(id, self.stored_summary(id).await?)
+    }
+
+    async fn stored_summary(&self, id: &str) -> Result<Summary, BackupError> {
         let key = manifest_key(id);
         let bytes = match self.store.read_range(&key, 0..SUMMARY_BYTES).await {
             Ok(head) if head.contains(&b'\n') => head,
             _ => self.read_manifest(&key).await?,
         };
-        Ok(Summary { id: id.to_owned(), ..Summary::decode(&key, &bytes)? })
+        Summary::decode(&key, &bytes)
     }
 
     pub async fn manifest(&self, id: &str) -> Result<Manifest, BackupError> {
         let key = manifest_key(id);
-        Manifest::decode(&key, &self.read_manifest(&key).await?)
+        let Manifest { summary, contents } = Manifest::decode(&key, &self.read_manifest(&key).await?)?;
+        Ok(Manifest { summary: named(id, summary)?, contents })
     }
 
     /// A missing manifest passes for a deleted backup, whose chunks are unused. One behind a link may return.
@@ -214,8 +224,16 @@ impl Repository {
     }
 }
 
+/// Gives a summary the name of its object. An operator may choose that freely, but an ID promises the backup of its time.
+fn named(name: &str, summary: Summary) -> Result<Summary, BackupError> {
+    if is_id(name) && summary.id != name {
+        return Err(BackupError::damaged(&manifest_key(name), format!("it has the contents of backup {}", summary.id)));
+    }
+    Ok(Summary { id: name.to_owned(), ..summary })
+}
+
 /// Returns whether `name` has the form 20261220T100000.000Z.
-fn is_id(name: &str) -> bool {
+pub fn is_id(name: &str) -> bool {
     let form = name.replace(|letter: char| letter.is_ascii_digit(), "0");
     ["00000000T000000.000Z", "00000000T000000Z"].contains(&&*form)
 }
