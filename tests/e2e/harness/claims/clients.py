@@ -43,7 +43,7 @@ def administer(cluster, request):
 
 def write(cluster, name, records, timeout_s=ATTEMPT_S, transaction=None):
     """Returns the offsets of the acknowledged records by serial. `transaction` is "commit" or "abort"."""
-    more = {"transactional_id": f"writer-{records[0].serial}"} if transaction else {}
+    more = {"transactional_id": f"writer-{records[0].serial}", "transaction_timeout_ms": int(max(timeout_s, 60) * 1000)} if transaction else {}
     producer, offsets = Producer(settings(cluster, enable_idempotence=True, message_timeout_ms=timeout_s * 1000, retry_backoff_ms=20, **more)), {}
 
     def note(serial):
