@@ -9,7 +9,7 @@
 //! - `budget`, `error`
 //! - `lease`, `requests`
 //! - `access`, `catalogue`, `chain`, `clocks`, `configs`, `point`, `protection`, `server_state`
-//! - `dispute`, `divergence`, `gains`, `hidden`, `mount`, `schemas`, `successor`
+//! - `dispute`, `divergence`, `gains`, `hidden`, `mount`, `repairs`, `schemas`, `successor`
 //! - `left_behind`
 //! - `create`, `delete`, `restore`, `verify`
 //! - `follow`, `takeover`
