@@ -51,9 +51,16 @@ impl<'a> Lease<'a> {
 
     /// Returns the keys of the deletions that may be running. The caller has just written `own_key`, which tells the time of the store.
     pub async fn of_deletions(store: &Store, own_key: &str) -> Result<BTreeSet<String>, StoreError> {
-        let (objects, prefix) = (list_showing(store, own_key, PIN_LISTINGS_MAX).await?, prefix_of(Purpose::Delete));
+        let (objects, doubt) = match list_showing(store, own_key, PIN_LISTINGS_MAX).await {
+            Ok(objects) => (objects, None),
+            // A listing without that key can show a deletion, but rules none out.
+            Err(error) => (store.list(LEASES).await?, Some(error)),
+        };
+        // Without that time, no lease counts as expired.
         let now_ms = objects.iter().find(|object| object.key == own_key).map_or(0, |own| own.modified_ms);
-        Ok(valid_keys(&objects, now_ms).filter(|key| key.starts_with(&prefix)).cloned().collect())
+        let prefix = prefix_of(Purpose::Delete);
+        let running = BTreeSet::from_iter(valid_keys(&objects, now_ms).filter(|key| key.starts_with(&prefix)).cloned());
+        doubt.filter(|_| running.is_empty()).map_or(Ok(running), Err)
     }
 
     /// A renewal under a new key leaves this one in the store.

@@ -165,6 +165,8 @@ async fn a_pin_from_the_future_hides_no_deletion() {
     std::fs::File::open(root.path().join(ahead.key)).unwrap().set_modified(later).unwrap();
     own.write(&store).await.unwrap();
     assert_eq!(Lease::of_deletions(&store, &own.key).await.unwrap().len(), 1);
+    own.remove(&store).await.unwrap();
+    assert_eq!(Lease::of_deletions(&store, &own.key).await.unwrap().len(), 1);
 }
 
 #[tokio::test]
