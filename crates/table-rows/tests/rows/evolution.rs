@@ -462,6 +462,20 @@ fn a_rename_that_was_withdrawn_without_records_moves_no_value_at_any_depth() {
 }
 
 #[test]
+fn two_withdrawn_renames_of_one_name_move_no_value() {
+    let schemas =
+        ["c: 'int','aliases':['b']; d: 'int','aliases':['b']", "b: 'int'", "b: 'int'; d: 'int','aliases':['b']"];
+    let mut table = Table::of(Format::Avro, &schemas.map(avro));
+    table.registry.is_one_subject = true;
+    let sent = [(2, json!({"b": 1})), (3, json!({"b": 2, "d": 3})), (2, json!({"b": 4}))];
+    for (id, value) in &sent {
+        table.send(*id, value.clone());
+        table.commit();
+    }
+    assert_eq!(table.values(), json!(sent.map(|(_, value)| value)));
+}
+
+#[test]
 fn a_branch_and_a_field_share_no_column() {
     let object = "{'type':'object','properties':{'number':{'type':'integer'}}}";
     let schemas = [object.to_owned(), format!("{{'oneOf':[{object},{{'type':'integer'}}]}}")];
