@@ -121,6 +121,7 @@ impl Deletion {
         match (copied_ends, self.ends.contains(&None)) {
             _ if parts.is_empty() => "any transaction or offset of a group that was committed just before".into(),
             (None, _) => format!("the offsets since its last point, among {list}"),
+            (_, true) if count == 0 => format!("an unknown number of offsets: {list}"),
             (_, true) => format!("at least {count} {offsets}: {list}"),
             (_, false) => format!("{count} {offsets}: {list}"),
         }
@@ -231,8 +232,9 @@ mod tests {
         assert!(known.lacks(None).starts_with("the offsets since its last point, among 0 to 521 of partition 0"));
         assert_eq!(
             deletion(1, &[None]).lacks(Some(&[4])),
-            "at least 0 offsets: any from 4 on of partition 0, whose leader did not answer"
+            "an unknown number of offsets: any from 4 on of partition 0, whose leader did not answer"
         );
+        assert!(deletion(1, &[None, Some(2)]).lacks(Some(&[4])).starts_with("at least 2 offsets: any from 4 on"));
         assert!(deletion(1, &[Some(1); 40]).lacks(Some(&[])).ends_with("and some of 8 more partitions"));
     }
 
