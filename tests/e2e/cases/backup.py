@@ -146,7 +146,8 @@ def a_point_in_time_is_restored_beside_the_topic(cx):
     equal(deliver(cx.producer(), "old.orders", value="next").offset(), 6)
     backups("restore", "--prefix", "new.")
     equal([record.value for record in records(cx, "new.orders")], [b"of the new topic"])
-    backups.run("restore", "absent", code=NOT_FOUND)
+    assert "--backup" not in backups.run("restore", "absent", code=NOT_FOUND).error
+    assert "--backup 20261220T100000.000Z" in " ".join(backups.run("restore", "20261220T100000.000Z", code=NOT_FOUND).error.split())
     backups.run("create", "absent", code=NOT_FOUND)
     backups.run("create", "__consumer_offsets", code=USAGE)
 

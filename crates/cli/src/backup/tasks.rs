@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use chronik_backup::create::Outcome;
 use chronik_backup::restore::Restored;
 use chronik_backup::verify::Damage;
-use chronik_backup::{CreateOptions, catalogue, create, delete, restore, verify};
+use chronik_backup::{CreateOptions, Error, RestoreOptions, catalogue, create, delete, restore, verify};
 use chronik_client::Cluster;
 use chronik_config::Place;
 use chronik_tier::Operation;
-use chronik_tier::backup::{Manifest, Pinned, Repository};
+use chronik_tier::backup::{Manifest, Pinned, Repository, is_id};
 use chronik_units::time::rfc3339;
 
 use super::arguments::{CreateArguments, DeleteArguments, RestoreArguments, VerifyArguments};
@@ -60,7 +60,7 @@ pub(super) async fn restore(
 ) -> Result<Exit, Failure> {
     let options = arguments.options();
     let Restored { manifest: Manifest { summary, contents }, point_ms, part_bytes, pinned } =
-        restore::run(&options, cluster, repository, &Terminal).await?;
+        restore::run(&options, cluster, repository, &Terminal).await.map_err(|error| not_restored(error, &options))?;
     let report = if arguments.transfer.dry_run {
         let chunks = contents.topics.iter().flat_map(|topic| topic.chunks());
         let (requests, bytes) = chunks
@@ -86,6 +86,16 @@ pub(super) async fn restore(
         .with_exactness(summary.inexact.clone())
         .with_scope(&summary);
     Ok(report.with_contents(&contents).conclude(arguments.transfer.common.output.output))
+}
+
+/// `verify` and `delete` take an ID as their argument, and `restore` takes topics.
+fn not_restored(error: Error, options: &RestoreOptions) -> Failure {
+    let is_absent = matches!(error, Error::NoBackup { .. });
+    let mut failure = Failure::from(error);
+    if is_absent && let Some(id) = options.transfer.topics.iter().find(|name| is_id(name)) {
+        failure.problem.fix = format!("the arguments name topics. To choose a backup, give --backup {id} instead");
+    }
+    failure
 }
 
 pub(super) async fn verify(arguments: &VerifyArguments, repository: &Repository) -> Result<Exit, Failure> {
