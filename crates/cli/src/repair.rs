@@ -49,7 +49,14 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
     let (problem, exit) = match repair_stopped(&config, give_up, &announce) {
         Ok(examined) => {
             tell(&examined, output.output);
-            if *force && examined.damaged.iter().any(|damage| !damage.discarded.is_empty()) {
+            let has_given_up = examined.damaged.iter().any(|damage| !damage.discarded.is_empty());
+            if has_given_up {
+                print::remark(
+                    "note: a backup may have the records of these offsets. Start the node, and run the job's `backup create` before \
+                     these partitions move to other nodes. It names such a backup, and `backup delete --keep` then keeps it",
+                );
+            }
+            if *force && has_given_up {
                 print::remark(
                     "warning: this node does not fetch those offsets again. If a replica that has them returns, the status reports \
                      DAMAGED_REPLICAS, and the log of this node names the fix. Uploads and new replicas that copy the gap before \

@@ -1,12 +1,14 @@
 """`repair` gives up records in the middle of a log, which a backup or a journal has."""
 
 from harness import commands
-from harness.backups import Backups
+from harness.backups import Backups, records, run_as
 from harness.context import equal, eventually
 from harness.journal import Journal, produce_lines, restored_values
 from harness.records import produce_all
 from harness.registry import breadth, case
+from harness.security import start_secured
 from harness.store import Directory
+from harness.topics import placed_topic
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 300}
 VALUES = ["first", "the lost value", "last"]
@@ -19,14 +21,19 @@ def fill(cx, topic):
     return topic
 
 
-def give_up_the_middle(cx):
-    node = cx.broker
+def damage_and_repair(cx, node, *flags):
     node.stop()
     commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
     for path in (node.data_dir / "topics").rglob("*.log"):
         path.write_bytes(path.read_bytes().replace(b"the lost value", b"the LOST value"))
-    commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", bootstrap=False)
-    node.start()
+    advice = "`backup create` before these partitions move"
+    remarks = [commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", *flags, bootstrap=False).error for _ in range(2)]
+    equal([advice in " ".join(remark.split()) for remark in remarks], [True, False], "advice after a loss, and without one")
+
+
+def give_up_the_middle(cx):
+    damage_and_repair(cx, cx.broker)
+    cx.broker.start()
 
 
 def keeps_the_last_copy(cx, policy, *options):
@@ -50,6 +57,40 @@ def the_rotation_keeps_the_last_backup_of_given_up_keys(cx):
 @case(**OWN)
 def a_full_backup_notes_given_up_records_too(cx):
     keeps_the_last_copy(cx, "delete", "--full")
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=400)
+def the_last_copy_stays_after_the_repaired_partition_has_moved(cx):
+    backups, holders = Backups(cx, Directory(cx)), [cx.cluster[1], cx.cluster[3]]
+    topic = fill(cx, placed_topic(cx, [[1, 3]], configs={"cleanup.policy": "compact"}))
+    first = backups("create")["backup"]
+    for node in holders:
+        damage_and_repair(cx, node, "--force")
+    cx.cluster.come_back(holders)
+    cx.cluster.wait_in_sync(topic)
+    assert f"backup {first} has records" in backups.run("create").error
+    commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", 2, "--yes")
+    eventually(lambda: not [path for node in holders for path in node.data_dir.rglob("given-up")], "the nodes forget the offsets", timeout_s=100)
+    for _ in range(2):
+        backups("create")
+        assert f"backup {first} stays" in backups.run("delete", "--keep", 1, "--yes").error
+    backups("restore", "--backup", first, "--prefix", "saved.")
+    equal([record.value.decode() for record in records(cx, f"saved.{topic}")], VALUES)
+
+
+@breadth
+@case(**OWN)
+def a_job_that_may_only_describe_the_cluster_learns_of_a_repair(cx):
+    security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    security.add_user("job")
+    fill(cx, cx.topic(name="orders", configs={"cleanup.policy": "compact"}))
+    commands.run(cx, "acl", "add", "--user", "job", "--operation", "Read", "--operation", "DescribeConfigs", "--topic", "orders")
+    commands.run(cx, "acl", "add", "--user", "job", "--operation", "Describe", "--cluster")
+    create = "backup create orders --skip groups,settings,users,acls,quotas"
+    run_as(cx, security, "job", create)
+    give_up_the_middle(cx)
+    assert "`repair` has given up" in " ".join(run_as(cx, security, "job", create).error.split())
 
 
 @breadth
