@@ -166,19 +166,20 @@ fn undo_withdrawn_renames(kind: &mut Type, next: &Type, had_name: &dyn Fn(&str, 
     let names = next_fields.iter().flat_map(|field| field.aliases.iter().map(move |alias| (alias, field)));
     let by_name = HashMap::<_, _>::from_iter(names.chain(next_fields.iter().map(|field| (&field.name, field))));
     let by_number = HashMap::<_, _>::from_iter(next_fields.iter().filter_map(|field| Some((field.number?, field))));
-    let mut own_names = BTreeSet::from_iter(fields.iter().map(|field| field.name.clone()));
+    let own_names = BTreeSet::from_iter(fields.iter().map(|field| field.name.clone()));
+    let mut restored_names = BTreeSet::new();
     for field in fields {
         let successor = field.number.map_or_else(|| by_name.get(&field.name), |number| by_number.get(&number));
         let old = match successor {
             Some(successor) => Some(successor).filter(|successor| had_name(message, successor)),
             None => field.aliases.iter().find_map(|alias| by_name.get(alias).filter(|other| other.name == *alias)),
         };
-        // Two fields may have one alias. A second field of that name would get a column that takes the records of the first.
-        if let Some(old) = old
-            && own_names.insert(old.name.clone())
-        {
+        if let Some(old) = old.filter(|old| !own_names.contains(&old.name)) {
             field.aliases.retain(|alias| *alias != old.name);
-            field.name.clone_from(&old.name);
+            // Two fields may have one alias. A second field of that name would get a column that takes the records of the first.
+            if restored_names.insert(&old.name) {
+                field.name.clone_from(&old.name);
+            }
         }
         if let Some(successor) = successor {
             undo_withdrawn_renames(&mut field.kind, &successor.kind, had_name);

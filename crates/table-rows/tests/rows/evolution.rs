@@ -5,7 +5,7 @@ use chronik_schema::Format;
 use chronik_table_rows::{Mapping, MappingError, Options, Pushed, Record, RowWriter};
 use serde_json::{Value, json};
 
-use crate::{APPEND, Table, avro};
+use crate::{APPEND, Table, avro, values};
 
 /// Sends a record of each version twice, beginning with the older or with the newer.
 #[track_caller]
@@ -473,6 +473,20 @@ fn two_withdrawn_renames_of_one_name_move_no_value() {
         table.commit();
     }
     assert_eq!(table.values(), json!(sent.map(|(_, value)| value)));
+}
+
+#[test]
+fn a_withdrawn_rename_counts_for_no_field_with_that_alias() {
+    let (double, int) = ("c: 'double','aliases':['b']", "d: 'int','aliases':['b']");
+    for renamed in [format!("{double}; {int}"), format!("{int}; {double}")] {
+        let mut table = Table::of(Format::Avro, &["b: 'int'", &renamed, "b: 'int','default':0"].map(avro));
+        table.registry.is_one_subject = true;
+        for id in [1, 3] {
+            table.send(id, json!({"b": id}));
+            table.commit();
+        }
+        assert_eq!(values(&table.merged()), [json!({"b": 1}), json!({"b": 3})], "{renamed}");
+    }
 }
 
 #[test]
