@@ -52,8 +52,8 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
             let has_given_up = examined.damaged.iter().any(|damage| !damage.discarded.is_empty());
             if has_given_up {
                 print::remark(
-                    "note: a backup may have the records of these offsets. Start the node, and run the job's `backup create` before \
-                     these partitions move to other nodes. It names such a backup, and `backup delete --keep` then keeps it",
+                    "note: a backup may have the records of these offsets. If you make backups, start the node and make one with \
+                     --full before these partitions move to other nodes. If it names an earlier backup, `backup delete --keep` keeps that",
                 );
             }
             if *force && has_given_up {

@@ -26,7 +26,7 @@ def damage_and_repair(cx, node, *flags):
     commands.run(cx, "compact", "-d", node.data_dir, bootstrap=False)
     for path in (node.data_dir / "topics").rglob("*.log"):
         path.write_bytes(path.read_bytes().replace(b"the lost value", b"the LOST value"))
-    advice = "`backup create` before these partitions move"
+    advice = "--full before these partitions move"
     remarks = [commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", *flags, bootstrap=False).error for _ in range(2)]
     equal([advice in " ".join(remark.split()) for remark in remarks], [True, False], "advice after a loss, and without one")
 
@@ -69,7 +69,7 @@ def the_last_copy_stays_after_the_repaired_partition_has_moved(cx):
         damage_and_repair(cx, node, "--force")
     cx.cluster.come_back(holders)
     cx.cluster.wait_in_sync(topic)
-    assert f"backup {first} has records" in backups.run("create").error
+    assert f"backup {first} has records" in backups.run("create", "--full").error
     commands.run(cx, "cluster", "move", "-t", topic, "-p", 0, "--to", 2, "--yes")
     eventually(lambda: not [path for node in holders for path in node.data_dir.rglob("given-up")], "the nodes forget the offsets", timeout_s=100)
     for _ in range(2):

@@ -93,7 +93,7 @@ fn not_restored(error: Error, options: &RestoreOptions) -> Failure {
     let is_absent = matches!(error, Error::NoBackup { .. });
     let mut failure = Failure::from(error);
     if is_absent && let Some(id) = options.transfer.topics.iter().find(|name| is_id(name)) {
-        failure.problem.fix = format!("the arguments name topics. To choose a backup, give --backup {id} instead");
+        failure.problem.fix += &format!("\nthe arguments name topics. To choose a backup, give --backup {id} instead");
     }
     failure
 }
