@@ -24,7 +24,8 @@ def write(producer, topic, *values):
 
 
 def begin(cx, topic, value):
-    producer = transactions.producer(cx, transaction_timeout_ms=600_000)
+    # It outlives the lost node, and must not create its topic on the empty one before the restore.
+    producer = transactions.producer(cx, transaction_timeout_ms=600_000, allow_auto_create_topics=False)
     producer.begin_transaction()
     write(producer, topic, value)
     return producer
@@ -169,7 +170,7 @@ def samples_find_a_transaction_that_a_restore_below_level_14_drops(cx):
     backups, names = Backups(east, Directory(east)), ("late", "whole", "unrestored")
     for topic in names:
         east.write(east.topic(name=topic), "plain")
-    producers = {name: transactions.producer(east, name) for name in ("first", "second", "earlier")}
+    producers = {name: transactions.producer(east, name, allow_auto_create_topics=False) for name in ("first", "second", "earlier")}
     transactions.begin(producers["earlier"], "whole", "committed")
     producers["earlier"].commit_transaction(60)
     transactions.begin(producers["first"], "late", "open at the point")

@@ -203,7 +203,7 @@ def a_restore_tells_the_contexts_of_an_id_apart(cx):
 
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def a_backup_without_schemas_switches_on_no_table_with_another_registry(cx):
-    backups, topic, producer = Backups(cx, Directory(cx)), cx.topic(configs={"chronik.table": "append"}), cx.producer()
+    backups, topic, producer = Backups(cx, Directory(cx)), cx.topic(configs={"chronik.table": "append"}), cx.producer(allow_auto_create_topics=False)
     producer.produce(topic, framed(register(cx.broker, "orders"), b"unique value"))
     equal(producer.flush(60), 0)
     plain = cx.topic(configs={"chronik.table": "append"})
@@ -227,7 +227,7 @@ def a_backup_without_schemas_switches_on_no_table_with_another_registry(cx):
 
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def the_id_of_a_deleted_schema_types_no_table_in_another_cluster(cx):
-    backups, topic, producer = Backups(cx, Directory(cx)), cx.topic(configs={"chronik.table": "append"}), cx.producer()
+    backups, topic, producer = Backups(cx, Directory(cx)), cx.topic(configs={"chronik.table": "append"}), cx.producer(allow_auto_create_topics=False)
     producer.produce(topic, framed(register(cx.broker, "orders")))
     equal(producer.flush(60), 0)
     for path in "/subjects/orders", "/subjects/orders?permanent=true":
