@@ -246,7 +246,7 @@ impl Scope<'_> {
     /// Returns the IDs of schemas that lack a field which has no column yet. Other columns of its number show them.
     pub(crate) fn absences_of<'a>(self, field: &Field, origins: impl Iterator<Item = &'a Origin>) -> Vec<i32> {
         let holders = origins.filter(|origin| self.has_number(field, origin) == Some(true));
-        holders.map(|origin| origin.span(self.message.unwrap_or_default()).last).collect()
+        holders.map(|origin| origin.span(self.message.unwrap_or_default()).nearest_to(self.schema_id)).collect()
     }
 
     /// Returns the entries of [`Origin::records`] for the record that has a field without a number.
@@ -391,7 +391,7 @@ pub(crate) fn wanted_name<'a>(
 
 /// Returns whether a message has a name that Kafka Connect gives it. Connect's converter numbers the fields by position, so a
 /// new column of a database can get the number of a dropped one.
-fn is_numbered_by_position(message: &str) -> bool {
+pub(crate) fn is_numbered_by_position(message: &str) -> bool {
     let simple = message.rsplit_once('.').map_or(message, |(_package, simple)| simple);
     matches!(simple, "Value" | "Key") || simple.starts_with("ConnectDefault")
 }
@@ -408,6 +408,6 @@ pub(crate) fn suffix(kind: &ColumnType, is_json: bool) -> String {
     }
 }
 
-fn aliases(field: &Field) -> impl Iterator<Item = &String> {
+pub(crate) fn aliases(field: &Field) -> impl Iterator<Item = &String> {
     field.aliases.iter().take(ALIASES_MAX)
 }

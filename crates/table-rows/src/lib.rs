@@ -16,7 +16,7 @@
 //! - `debezium`
 //! - `evolve`, `file`, `keys`, `shred`
 //! - `versions`
-//! - `retired`
+//! - `lineage`, `retired`
 //! - `deletes`, `merge`, `plans`
 //! - `complete`, `writer`
 
@@ -36,6 +36,7 @@ mod input;
 mod keys;
 mod layout;
 mod limits;
+mod lineage;
 mod mapping;
 mod merge;
 mod numbers;

@@ -57,6 +57,8 @@ pub struct Mapping {
     pub(crate) origins: Origins,
     /// The checksum of the schema that each ID in a record has named first. A new registry counts its IDs again.
     pub(crate) schemas: BTreeMap<i32, u32>,
+    /// The IDs of the Avro and Protobuf schemas with records, each with the index of a message. [`crate::lineage`] has checked them.
+    pub(crate) read: BTreeSet<(i32, usize)>,
     /// Names of columns in the table that this one has replaced.
     pub(crate) inherited: BTreeMap<String, String>,
     /// The former names in that table, by the same keys, each with its entry of [`Origin::former`].
@@ -150,6 +152,8 @@ struct Property<T> {
     fields: T,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     schemas: BTreeMap<i32, u32>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    read: BTreeSet<(i32, usize)>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     inherited: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -235,6 +239,7 @@ impl Default for Mapping {
             last_column_id: LAST_FIXED_FIELD_ID,
             origins,
             schemas,
+            read: BTreeSet::new(),
             inherited,
             inherited_renames,
             ranks,
@@ -275,6 +280,7 @@ impl Mapping {
             last_column_id: ids.into_iter().fold(last_column_id, i32::max),
             origins,
             schemas: stored.schemas,
+            read: stored.read,
             inherited: stored.inherited,
             inherited_renames: stored.inherited_renames,
             ranks: stored.ranks,
@@ -332,9 +338,27 @@ impl Mapping {
         }
     }
 
+    /// Returns whether this is the first record with that message of the schema.
+    pub(crate) fn note_read(&mut self, id: i32, message: usize) -> bool {
+        if self.read.len() >= NOTED_SCHEMAS_MAX && !self.read.contains(&(id, message)) {
+            self.read.pop_first();
+        }
+        self.read.insert((id, message))
+    }
+
+    /// A table from before `read` knows only the IDs, and only those that a record had instead of a GUID.
+    pub(crate) fn has_read(&self, id: i32, message: usize) -> bool {
+        let knows_messages = self.read.range((id, 0)..=(id, usize::MAX)).next().is_some();
+        self.read.contains(&(id, message)) || (!knows_messages && self.schemas.contains_key(&id))
+    }
+
+    pub(crate) fn read_schema_ids(&self) -> impl Iterator<Item = i32> {
+        self.noted_schema_ids().chain(self.read.iter().map(|(id, _)| *id))
+    }
+
     /// Counts the columns that may have the values of two fields: the table has records from before and after a name may have been reused.
     pub fn mixed_columns(&self) -> usize {
-        let ranks = || self.schemas.keys().map(|id| self.rank(*id));
+        let ranks = || self.read_schema_ids().map(|id| self.rank(id));
         let Some((lowest, highest)) = ranks().min().zip(ranks().max()) else { return 0 };
         self.origins
             .values()
@@ -416,6 +440,7 @@ impl Mapping {
             version: VERSION,
             fields: &self.origins,
             schemas,
+            read: self.read.clone(),
             inherited,
             inherited_renames,
             ranks,

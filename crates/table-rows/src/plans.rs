@@ -14,6 +14,7 @@ use serde::de::IgnoredAny;
 use crate::debezium::{self, Signs};
 use crate::evolve::{Source, evolve};
 use crate::limits::COLUMNS_MAX;
+use crate::lineage::check_columns;
 use crate::mapping::{Mapping, RAW_FIELD_ID, TEXT_COLUMN, Undeclared, VALUE_COLUMN};
 use crate::paths::Paths;
 use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
@@ -60,6 +61,7 @@ pub(crate) struct Plan {
 enum Encoding {
     Registered {
         schema: Arc<Schema>,
+        message: usize,
         /// See [`Schema::has_twin`].
         has_twin: bool,
         retired: Option<Retired>,
@@ -282,6 +284,7 @@ impl Plans {
         let has_twin = schema.has_twin(message);
         let encoding = |retired, has_retired| Encoding::Registered {
             schema: Arc::clone(&schema),
+            message,
             has_twin,
             retired,
             has_retired,
@@ -392,14 +395,18 @@ impl Plans {
             }
             _ => evolve(&self.mapping, &source),
         };
-        let (mapping, step) = match evolved {
+        let (mut mapping, step) = match evolved {
             Ok(evolved) => evolved,
             Err(error) => return Ok(Err(error)),
         };
-        if mapping.fields != self.mapping.fields {
-            if !lookup.may_change_columns {
-                return Err(Obstacle::NeedsNewFile);
-            }
+        let changes_columns = mapping.fields != self.mapping.fields;
+        if changes_columns && !lookup.may_change_columns {
+            return Err(Obstacle::NeedsNewFile);
+        }
+        if let Encoding::Registered { schema, message, .. } = &encoding {
+            check_columns(&mut mapping, &source, (schema.format(), *message), lookup.schemas)?;
+        }
+        if changes_columns {
             self.has_new_columns = true;
             self.clear();
         }

@@ -54,6 +54,10 @@ impl Step {
         self.children.last().filter(|_| self.action == Action::Pass).map_or(self.id, Self::column)
     }
 
+    pub(crate) fn fills(&self, id: i32) -> bool {
+        self.id == id || self.children.iter().any(|child| child.fills(id))
+    }
+
     pub(crate) fn bind(&mut self, layout: &Layout) {
         self.node = layout.node(self.id);
         self.children.iter_mut().for_each(|child| child.bind(layout));

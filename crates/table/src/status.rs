@@ -261,12 +261,12 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
     let old = "version 0.13 has written rows of this table. They may have Debezium's placeholder for a value, a key that was \
                deleted in an added partition, a Protobuf value in another column, or a rounded JSON number. `table rebuild` \
                replaces them by the records that the topic still has";
-    let mixed = "older rows may have the values of a renamed field under its old name, which a new field may have now: a Protobuf \
-                 name has had two numbers, one Avro version has renamed a field and used its name again, or the rebuild has not \
-                 found a rename that the replaced table had, as in a deleted version. Tell such rows apart by `_schema_id`";
+    let mixed = "a column may have the values of two fields, because a name has passed from one to the other: a Protobuf \
+                 name has had two numbers, an Avro alias has given a field the name of another or has freed a name for a new one, or the \
+                 rebuild has not found a rename that the replaced table had, as in a deleted version. Tell such rows apart by `_schema_id`";
     let split = "the values of a field may lie in two columns, so a query of one misses rows: the field has got another type, as \
                  in `price_double` beside `price`, or another name that the table cannot follow, or two types of event \
-                 give one name different types. Read both with `coalesce`. Or some \
+                 give one name different types. Read both with `coalesce`, or by `_schema_id` if one also has another field. Or some \
                  rows had no schema with the field, and have it in `_raw` or `_text`, also after a rebuild without the version that had it: \
                  register a JSON Schema with the field for those without a schema ID, and run `table rebuild`. Or one column has \
                  a Protobuf number under two names, as after the rename of an enum value, or of a field within JSON text: query both names";

@@ -328,7 +328,10 @@ fn another_program_may_rename_add_and_drop_columns() {
     let (mut fields, property) = (table.writer.mapping().fields(), table.writer.mapping().property());
     let earlier = r#"{"version":1,"fields":{"12":{"name":"a","schema":1},"13":{"name":"b","schema":1}}}"#;
     let with_records = earlier.replace(":1}", r#":1,"records":[1466425173]}"#);
-    assert_eq!(property, with_records.replace("}}}", r#"}},"schemas":{"1":3548710384},"ranks":{"1":1}}"#));
+    assert_eq!(
+        property,
+        with_records.replace("}}}", r#"}},"schemas":{"1":3548710384},"read":[[1,0]],"ranks":{"1":1}}"#)
+    );
     assert_eq!(Mapping::load(&fields, 13, Some(earlier)).unwrap().property(), earlier);
     fields[0].name = "renamed".to_owned();
     fields[1] = Field::optional(14, "added", Type::Uuid);

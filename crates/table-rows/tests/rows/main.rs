@@ -9,12 +9,13 @@ mod json_properties;
 mod placeholders;
 mod protobuf_numbers;
 mod random;
+mod reused_names;
 mod types;
 
 use std::sync::Arc;
 
 use chronik_iceberg::{Field, Type};
-use chronik_schema::{Format, Schema, SchemaId, Validation, decimal_text};
+use chronik_schema::{Format, Guid, Schema, SchemaId, Validation, decimal_text};
 use chronik_table_rows::{
     Mapping, Merger, Options, ParquetFile, Pushed, Record, Registered, RowWriter, SchemaOwner, Schemas, Unavailable,
 };
@@ -52,7 +53,10 @@ impl Schemas for Registry {
     }
 
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable> {
-        self.latest().map(|_| self.schemas.iter().find(|schema| SchemaId::Id(schema.id) == id).cloned())
+        // The GUID of a schema repeats its ID in each byte.
+        let has_id =
+            |schema: &&Registered| [SchemaId::Id(schema.id), SchemaId::Guid(Guid([schema.id as u8; 16]))].contains(&id);
+        self.latest().map(|_| self.schemas.iter().find(has_id).cloned())
     }
 
     fn latest(&mut self) -> Result<Option<Registered>, Unavailable> {

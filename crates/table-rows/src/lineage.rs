@@ -1,0 +1,255 @@
+//! Follows each field through the versions of its schema, and notes where the columns depart from that.
+//!
+//! [`evolve`] chooses a column from what the table has read so far, and cannot take the choice back. This check knows nothing of
+//! its rules. It reads the versions in their order, so its verdict does not depend on the order of the records.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use chronik_schema::{Field, Format, Schema, SchemaId, Type};
+
+use crate::evolve::{Source, evolve, optional};
+use crate::identity::{aliases, is_numbered_by_position};
+use crate::layout::ROOT_ID;
+use crate::mapping::Mapping;
+use crate::record::{Schemas, Unavailable};
+use crate::step::Step;
+use crate::versions::EARLIER_MAX;
+
+/// The columns that depart from the fields.
+#[derive(Default)]
+struct Departures {
+    /// Pairs of columns with the values of one field.
+    split: BTreeSet<(i32, i32)>,
+    /// Columns with the values of two fields, each with the rank of the second's first version.
+    mixed: BTreeMap<i32, i32>,
+}
+
+/// A version, on its way through the [`Lines`].
+struct Version<'a> {
+    rank: i32,
+    /// Kafka Connect has numbered the Protobuf fields by their position.
+    has_database_columns: bool,
+    departures: &'a mut Departures,
+}
+
+/// The fields that the versions have had at one place of the value.
+#[derive(Default)]
+struct Lines<'a> {
+    lines: Vec<Line<'a>>,
+    /// The fields of the last version with this place, and its rank.
+    last: (&'a [Field], i32),
+    /// The line that has had each name last. An alias that no version has had as a name has the rank 0.
+    holders: HashMap<&'a str, Claim>,
+    /// The family of the line that has filled each column last.
+    families: HashMap<i32, usize>,
+}
+
+/// One field under all its names.
+struct Line<'a> {
+    /// As its last version has it, with that version's rank.
+    last: (&'a Field, i32),
+    /// The index of the line from which this one has branched, as when two fields have one alias, or its own.
+    family: usize,
+    /// The last column with its values, and the rank of the first version that has any.
+    column: Option<(i32, i32)>,
+    members: Lines<'a>,
+}
+
+/// A reason for a field to continue a line. The greater is the stronger.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Claim {
+    /// The last version in which the line has had the name.
+    rank: i32,
+    /// The field has the name as an alias, or has its Protobuf number.
+    is_rename: bool,
+    line: usize,
+}
+
+/// Notes the first record of a schema's `message`, and marks the columns that split or mix the fields of the schemas read so far.
+pub(crate) fn check_columns(
+    mapping: &mut Mapping,
+    source: &Source<'_>,
+    (format, message): (Format, usize),
+    schemas: &mut dyn Schemas,
+) -> Result<(), Unavailable> {
+    if format == Format::Json || source.unwraps_debezium || !mapping.note_read(source.schema_id, message) {
+        return Ok(());
+    }
+    let mut trees = Vec::new();
+    for (rank, id) in neighbours(mapping, source.schema_id, &schemas.versions(source.schema_id)?) {
+        let Some(other) = schemas.by_id(SchemaId::Id(id))?.filter(|other| other.schema.format() == format) else {
+            continue;
+        };
+        let Some(message) = message_like(&other.schema, source.tree) else { continue };
+        trees.extend(other.schema.tree(message).map(|tree| (rank, mapping.has_read(id, message), as_field(tree))));
+    }
+    let (mut lines, mut departures) = (Lines::default(), Departures::default());
+    for (rank, is_read, whole) in &trees {
+        // The records of a schema keep their columns, so its plan shows where they are.
+        let source = Source { tree: &whole.kind, schema_id: *rank, ..*source };
+        let step = is_read.then(|| evolve(mapping, &source).ok()).flatten().map(|(_, step)| step);
+        let mut version =
+            Version { rank: *rank, has_database_columns: source.has_database_columns, departures: &mut departures };
+        lines.advance(std::slice::from_ref(whole), false, &|_| step.as_ref(), &mut version);
+    }
+    departures.mark(mapping);
+    Ok(())
+}
+
+/// Returns the ranks and IDs of the schemas with records, and of the `versions` before them, in order and as far as they are near `id`.
+fn neighbours(mapping: &Mapping, id: i32, versions: &[i32]) -> Vec<(i32, i32)> {
+    let read = BTreeSet::from_iter(mapping.read_schema_ids().chain([id]));
+    let end = versions.iter().rposition(|version| read.contains(version)).map_or(0, |index| index + 1);
+    let all = BTreeSet::from_iter(versions[..end].iter().chain(&read).map(|id| (mapping.rank(*id), *id)));
+    let place = all.range(..(mapping.rank(id), id)).count();
+    all.into_iter().take(place + 1 + EARLIER_MAX).skip(place.saturating_sub(EARLIER_MAX)).collect()
+}
+
+/// Returns the index of the Protobuf message that is `own` in another schema. An Avro schema has only one.
+fn message_like(schema: &Schema, own: &Type) -> Option<usize> {
+    match own {
+        Type::Struct(own) if schema.format() == Format::Protobuf => schema.message_named(&own.name),
+        _ => Some(0),
+    }
+}
+
+/// Names a whole value as a union names its branches, so that each type of event has a line.
+fn as_field(tree: Type) -> Field {
+    let (name, aliases) = match optional(&tree).map_or(&tree, |(_, inner)| inner) {
+        Type::Struct(record) => (record.name.clone(), record.aliases.to_vec()),
+        _ => Default::default(),
+    };
+    Field { name, aliases, number: None, kind: tree }
+}
+
+/// Returns whether a converter has numbered two versions by position: several names have moved, and have kept their order.
+fn is_shift(before: &[Field], after: &[Field]) -> bool {
+    let has_no_gap = |fields: &[Field]| (1..).zip(fields).all(|(number, field)| field.number == Some(number));
+    let numbers = HashMap::<_, _>::from_iter(before.iter().map(|field| (&field.name, field.number)));
+    let kept = Vec::from_iter(after.iter().filter_map(|field| Some((*numbers.get(&field.name)?, field.number))));
+    has_no_gap(before)
+        && has_no_gap(after)
+        && kept.is_sorted()
+        && kept.iter().filter(|(old, new)| old != new).count() > 1
+}
+
+impl<'a> Lines<'a> {
+    /// Takes the next version of the type at this place. It has a `step` if the table has its records.
+    fn descend(&mut self, kind: &'a Type, step: Option<&Step>, version: &mut Version<'_>) {
+        let child = |position| step.map(|step| step.child(position));
+        if let Some((position, inner)) = optional(kind) {
+            return self.descend(inner, child(position), version);
+        }
+        match kind {
+            Type::Struct(record) => {
+                let is_by_position = version.has_database_columns
+                    || is_numbered_by_position(&record.name)
+                    || is_shift(self.last.0, &record.fields);
+                self.advance(&record.fields, !is_by_position, &child, version);
+            }
+            Type::Union(branches) => self.advance(branches, false, &child, version),
+            Type::List(item) => self.descend(item, child(0), version),
+            Type::Map(_, value) => self.descend(value, child(1), version),
+            _ => {}
+        }
+    }
+
+    fn advance<'s>(
+        &mut self,
+        fields: &'a [Field],
+        numbers_identify: bool,
+        step_at: &dyn Fn(usize) -> Option<&'s Step>,
+        version: &mut Version<'_>,
+    ) {
+        let present = self.lines.iter().enumerate().filter(|(_, line)| numbers_identify && line.last.1 == self.last.1);
+        let by_number = HashMap::from_iter(present.filter_map(|(index, line)| Some((line.last.0.number?, index))));
+        let claims = Vec::from_iter(fields.iter().map(|field| self.claims(field, &by_number)));
+        let mut strongest =
+            Vec::from_iter((0..).zip(&claims).flat_map(|(at, own)| own.iter().map(move |it| (*it, at))));
+        strongest.sort_unstable();
+        let heirs = HashMap::<_, usize>::from_iter(strongest.into_iter().map(|(claim, at)| (claim.line, at)));
+        // A line changes only after all have branched from it.
+        let continued = Vec::from_iter(fields.iter().zip(claims).enumerate().map(|(position, (field, mut claims))| {
+            // A name whose field lives on under another names a new field.
+            claims.retain(|claim| claim.is_rename || heirs[&claim.line] == position);
+            let columns = Vec::from_iter(claims.iter().filter_map(|claim| {
+                let is_shared = |(_, first): &(i32, i32)| heirs[&claim.line] == position || *first <= claim.rank;
+                self.lines[claim.line].column.filter(is_shared)
+            }));
+            match claims.first() {
+                Some(claim) if heirs[&claim.line] == position => (claim.line, columns),
+                claim => (self.add(field, claim), columns),
+            }
+        }));
+        for (position, (field, (index, columns))) in fields.iter().zip(continued).enumerate() {
+            let (line, step) = (&mut self.lines[index], step_at(position));
+            self.families.extend(columns.iter().map(|(id, _)| (*id, line.family)));
+            let filled = step.map(Step::column).filter(|id| *id != ROOT_ID);
+            if let Some(id) = filled
+                && self.families.insert(id, line.family).is_some_and(|family| family != line.family)
+            {
+                version.departures.mixed.entry(id).or_insert(version.rank);
+            }
+            let columns = columns.into_iter().chain(filled.map(|id| (id, version.rank)));
+            line.column = columns.reduce(|(earlier, first), (id, rank)| {
+                version.departures.split.extend((id != earlier).then_some((id, earlier)));
+                (id, first.min(rank))
+            });
+            line.last = (field, version.rank);
+            line.members.descend(&field.kind, step, version);
+            self.holders.insert(&field.name, Claim { rank: version.rank, is_rename: false, line: index });
+            for alias in aliases(field) {
+                self.holders.entry(alias).or_insert(Claim { rank: 0, is_rename: false, line: index });
+            }
+        }
+        self.last = (fields, version.rank);
+    }
+
+    /// Returns the lines that a field may continue, the latest first.
+    fn claims(&self, field: &Field, by_number: &HashMap<u32, usize>) -> Vec<Claim> {
+        let by_name = self.holders.get(field.name.as_str()).copied();
+        if let Some(&line) = field.number.and_then(|number| by_number.get(&number)) {
+            return vec![Claim { rank: self.last.1, is_rename: self.lines[line].last.0.name != field.name, line }];
+        }
+        let renames =
+            Vec::from_iter(aliases(field).filter_map(|alias| Some((alias, *self.holders.get(alias.as_str())?))));
+        // A field keeps its aliases. They say nothing of a field that has taken such a name since.
+        let is_kept = |alias: &String, of_alias: Claim| {
+            let others = renames.iter().map(|(_, claim)| *claim).chain(by_name);
+            let mut others = others.filter(|other| other.line != of_alias.line && other.rank >= of_alias.rank);
+            others.any(|other| aliases(self.lines[other.line].last.0).any(|earlier| earlier == alias))
+        };
+        let renames = renames.iter().filter(|(alias, claim)| !is_kept(alias, *claim));
+        let mut claims = Vec::from_iter(renames.map(|(_, claim)| Claim { is_rename: true, ..*claim }));
+        // A field that is renamed to the name of an earlier one is not that one.
+        claims.extend(by_name.filter(|by_name| claims.iter().all(|rename| rename.rank < by_name.rank)));
+        claims.sort_unstable_by(|one, other| other.cmp(one));
+        claims
+    }
+
+    /// Returns the index of a new line, which branches from another if the field has a `claim`.
+    fn add(&mut self, field: &'a Field, claim: Option<&Claim>) -> usize {
+        let family = claim.map_or(self.lines.len(), |claim| self.lines[claim.line].family);
+        self.lines.push(Line { last: (field, 0), family, column: None, members: Lines::default() });
+        self.lines.len() - 1
+    }
+}
+
+impl Departures {
+    /// A column without an origin is one that another program has dropped.
+    fn mark(self, mapping: &mut Mapping) {
+        let origins = &mut mapping.origins;
+        for (id, rank) in self.mixed {
+            origins.entry(id).and_modify(|origin| origin.reused_from = Some(rank));
+        }
+        for (id, other) in self.split {
+            let (Some(own), Some(theirs)) = (origins.get(&id), origins.get(&other)) else { continue };
+            let (id, other) = match (own.split_from, theirs.split_from) {
+                (own, theirs) if own == Some(other) || theirs == Some(id) => continue,
+                (Some(_), _) => (other, id),
+                (None, _) => (id, other),
+            };
+            origins.entry(id).and_modify(|origin| _ = origin.split_from.get_or_insert(other));
+        }
+    }
+}
