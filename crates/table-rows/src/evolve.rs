@@ -58,13 +58,10 @@ pub(crate) fn evolve(mapping: &Mapping, source: &Source<'_>) -> Result<(Mapping,
     if let Some(last_used) = source.last_used_column_id {
         let ids = HashSet::<i32>::from_iter(evolved.fields.iter().flat_map(ids_of));
         evolved.origins.retain(|id, _| ids.contains(id));
-        // The skipped versions have no values to split or mix yet. With their first record, the columns are checked again.
+        // The skipped versions have no values to split yet. With their first record, the columns are checked again.
         let splits = |earlier: i32, other: i32| earlier <= last_used && (other <= last_used || step.fills(other));
         for (&id, origin) in &mut evolved.origins {
             origin.split_from.take_if(|other| !splits(id, *other) && !splits(*other, id));
-            origin
-                .reused_from
-                .take_if(|from| id > last_used && !mapping.inherited_renames.values().any(|until| until == from));
         }
         evolved.last_column_id = ids.into_iter().fold(last_used, i32::max);
     }

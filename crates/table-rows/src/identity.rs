@@ -246,7 +246,7 @@ impl Scope<'_> {
     /// Returns the IDs of schemas that lack a field which has no column yet. Other columns of its number show them.
     pub(crate) fn absences_of<'a>(self, field: &Field, origins: impl Iterator<Item = &'a Origin>) -> Vec<i32> {
         let holders = origins.filter(|origin| self.has_number(field, origin) == Some(true));
-        holders.map(|origin| origin.span(self.message.unwrap_or_default()).nearest_to(self.schema_id)).collect()
+        holders.map(|origin| origin.span(self.message.unwrap_or_default()).last).collect()
     }
 
     /// Returns the entries of [`Origin::records`] for the record that has a field without a number.

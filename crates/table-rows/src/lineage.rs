@@ -12,8 +12,11 @@ use crate::identity::{aliases, is_numbered_by_position};
 use crate::layout::ROOT_ID;
 use crate::mapping::Mapping;
 use crate::record::{Schemas, Unavailable};
-use crate::step::Step;
+use crate::step::{Step, plan_bytes};
 use crate::versions::EARLIER_MAX;
+
+/// For the types of the versions before a schema, and for those after it.
+const SIDE_BYTES_MAX: usize = 8 << 20;
 
 /// The columns that depart from the fields.
 #[derive(Default)]
@@ -38,6 +41,8 @@ struct Lines<'a> {
     lines: Vec<Line<'a>>,
     /// The fields of the last version with this place, and its rank.
     last: (&'a [Field], i32),
+    /// Two versions have shown that a converter numbers the fields by position.
+    has_shifted: bool,
     /// The line that has had each name last. An alias that no version has had as a name has the rank 0.
     holders: HashMap<&'a str, Claim>,
     /// The family of the line that has filled each column last.
@@ -50,6 +55,8 @@ struct Line<'a> {
     last: (&'a Field, i32),
     /// The index of the line from which this one has branched, as when two fields have one alias, or its own.
     family: usize,
+    /// It has had the name of another. Otherwise a shared column comes from a rename in a version that is deleted now.
+    has_taken_name: bool,
     /// The last column with its values, and the rank of the first version that has any.
     column: Option<(i32, i32)>,
     members: Lines<'a>,
@@ -75,14 +82,7 @@ pub(crate) fn check_columns(
     if format == Format::Json || source.unwraps_debezium || !mapping.note_read(source.schema_id, message) {
         return Ok(());
     }
-    let mut trees = Vec::new();
-    for (rank, id) in neighbours(mapping, source.schema_id, &schemas.versions(source.schema_id)?) {
-        let Some(other) = schemas.by_id(SchemaId::Id(id))?.filter(|other| other.schema.format() == format) else {
-            continue;
-        };
-        let Some(message) = message_like(&other.schema, source.tree) else { continue };
-        trees.extend(other.schema.tree(message).map(|tree| (rank, mapping.has_read(id, message), as_field(tree))));
-    }
+    let trees = neighbours(mapping, source, format, schemas)?;
     let (mut lines, mut departures) = (Lines::default(), Departures::default());
     for (rank, is_read, whole) in &trees {
         // The records of a schema keep their columns, so its plan shows where they are.
@@ -96,13 +96,39 @@ pub(crate) fn check_columns(
     Ok(())
 }
 
-/// Returns the ranks and IDs of the schemas with records, and of the `versions` before them, in order and as far as they are near `id`.
-fn neighbours(mapping: &Mapping, id: i32, versions: &[i32]) -> Vec<(i32, i32)> {
-    let read = BTreeSet::from_iter(mapping.read_schema_ids().chain([id]));
+/// Returns the versions around a schema in their order, each with its rank and whether the table has its records. They are those of
+/// its subject up to the last with records, and the other schemas with records of its type, which may be deleted versions.
+fn neighbours(
+    mapping: &Mapping,
+    source: &Source<'_>,
+    format: Format,
+    schemas: &mut dyn Schemas,
+) -> Result<Vec<(i32, bool, Field)>, Unavailable> {
+    let (versions, read) = (schemas.versions(source.schema_id)?, BTreeSet::from_iter(mapping.read_schema_ids()));
     let end = versions.iter().rposition(|version| read.contains(version)).map_or(0, |index| index + 1);
-    let all = BTreeSet::from_iter(versions[..end].iter().chain(&read).map(|id| (mapping.rank(*id), *id)));
-    let place = all.range(..(mapping.rank(id), id)).count();
-    all.into_iter().take(place + 1 + EARLIER_MAX).skip(place.saturating_sub(EARLIER_MAX)).collect()
+    let all =
+        Vec::from_iter(BTreeSet::from_iter(versions[..end].iter().chain(&read).map(|id| (mapping.rank(*id), *id))));
+    let (before, after) = all.split_at(all.partition_point(|(rank, _)| *rank < mapping.rank(source.schema_id)));
+    let mut found = BTreeMap::new();
+    for side in [Vec::from_iter(before.iter().rev()), Vec::from_iter(after)] {
+        let (mut count, mut bytes) = (0, 0);
+        for &(rank, id) in side {
+            let other = schemas.by_id(SchemaId::Id(id))?.filter(|other| other.schema.format() == format);
+            let typed = other.and_then(|other| {
+                let message = message_like(&other.schema, source.tree)?;
+                Some((message, other.schema.tree(message).ok()?))
+            });
+            let is_related =
+                |(_, tree): &(usize, Type)| versions.contains(&id) || names(tree).0 == names(source.tree).0;
+            let Some((message, tree)) = typed.filter(is_related) else { continue };
+            (count, bytes) = (count + 1, bytes + plan_bytes(&tree));
+            found.insert((rank, id), (rank, mapping.has_read(id, message), as_field(tree)));
+            if count > EARLIER_MAX || bytes > SIDE_BYTES_MAX {
+                break;
+            }
+        }
+    }
+    Ok(found.into_values().collect())
 }
 
 /// Returns the index of the Protobuf message that is `own` in another schema. An Avro schema has only one.
@@ -113,13 +139,19 @@ fn message_like(schema: &Schema, own: &Type) -> Option<usize> {
     }
 }
 
-/// Names a whole value as a union names its branches, so that each type of event has a line.
+/// Returns the full name and the aliases of a record or message.
+fn names(tree: &Type) -> (&str, &[String]) {
+    match optional(tree).map_or(tree, |(_, inner)| inner) {
+        Type::Struct(record) => (&record.name, &record.aliases),
+        _ => ("", &[]),
+    }
+}
+
+/// Names a whole value, so that each type of event has a line. A consumer finds a record by its name without the namespace.
 fn as_field(tree: Type) -> Field {
-    let (name, aliases) = match optional(&tree).map_or(&tree, |(_, inner)| inner) {
-        Type::Struct(record) => (record.name.clone(), record.aliases.to_vec()),
-        _ => Default::default(),
-    };
-    Field { name, aliases, number: None, kind: tree }
+    let simple = |name: &str| name.rsplit('.').next().unwrap_or_default().to_owned();
+    let (name, aliases) = names(&tree);
+    Field { name: simple(name), aliases: aliases.iter().map(|alias| simple(alias)).collect(), number: None, kind: tree }
 }
 
 /// Returns whether a converter has numbered two versions by position: several names have moved, and have kept their order.
@@ -142,9 +174,9 @@ impl<'a> Lines<'a> {
         }
         match kind {
             Type::Struct(record) => {
-                let is_by_position = version.has_database_columns
-                    || is_numbered_by_position(&record.name)
-                    || is_shift(self.last.0, &record.fields);
+                self.has_shifted |= is_shift(self.last.0, &record.fields);
+                let is_by_position =
+                    self.has_shifted || version.has_database_columns || is_numbered_by_position(&record.name);
                 self.advance(&record.fields, !is_by_position, &child, version);
             }
             Type::Union(branches) => self.advance(branches, false, &child, version),
@@ -182,11 +214,15 @@ impl<'a> Lines<'a> {
             }
         }));
         for (position, (field, (index, columns))) in fields.iter().zip(continued).enumerate() {
+            let mut held = aliases(field).chain([&field.name]).filter_map(|name| self.holders.get(name.as_str()));
+            let takes_name = held.any(|held| self.lines[held.line].family != self.lines[index].family);
             let (line, step) = (&mut self.lines[index], step_at(position));
+            line.has_taken_name |= takes_name;
             self.families.extend(columns.iter().map(|(id, _)| (*id, line.family)));
             let filled = step.map(Step::column).filter(|id| *id != ROOT_ID);
             if let Some(id) = filled
                 && self.families.insert(id, line.family).is_some_and(|family| family != line.family)
+                && line.has_taken_name
             {
                 version.departures.mixed.entry(id).or_insert(version.rank);
             }
@@ -207,7 +243,12 @@ impl<'a> Lines<'a> {
 
     /// Returns the lines that a field may continue, the latest first.
     fn claims(&self, field: &Field, by_number: &HashMap<u32, usize>) -> Vec<Claim> {
-        let by_name = self.holders.get(field.name.as_str()).copied();
+        // A Protobuf field that has both another number and another name than a line had last is not that one.
+        let may_return = |claim: &Claim| {
+            let (last, _) = self.lines[claim.line].last;
+            last.number == field.number || last.name == field.name
+        };
+        let by_name = self.holders.get(field.name.as_str()).copied().filter(may_return);
         if let Some(&line) = field.number.and_then(|number| by_number.get(&number)) {
             return vec![Claim { rank: self.last.1, is_rename: self.lines[line].last.0.name != field.name, line }];
         }
@@ -230,7 +271,13 @@ impl<'a> Lines<'a> {
     /// Returns the index of a new line, which branches from another if the field has a `claim`.
     fn add(&mut self, field: &'a Field, claim: Option<&Claim>) -> usize {
         let family = claim.map_or(self.lines.len(), |claim| self.lines[claim.line].family);
-        self.lines.push(Line { last: (field, 0), family, column: None, members: Lines::default() });
+        self.lines.push(Line {
+            last: (field, 0),
+            family,
+            has_taken_name: false,
+            column: None,
+            members: Lines::default(),
+        });
         self.lines.len() - 1
     }
 }

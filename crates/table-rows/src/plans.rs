@@ -20,7 +20,7 @@ use crate::paths::Paths;
 use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
 use crate::retired::{Retired, with_retired};
 use crate::shred::{Counter, Place, Shredder};
-use crate::step::Step;
+use crate::step::{Step, plan_bytes};
 use crate::versions::evolve_version;
 
 /// Binary values can look like millions of IDs.
@@ -529,22 +529,4 @@ fn describes_envelope(tree: &Type) -> bool {
 /// Schemas of two contexts can have one ID, so the key also has the address of the schema, which its plan keeps alive.
 fn plan_key(id: i32, schema: &Arc<Schema>, message: usize) -> (i32, usize, usize) {
     (id, Arc::as_ptr(schema).addr(), message)
-}
-
-/// Estimates the memory of a type and its steps.
-fn plan_bytes(kind: &Type) -> usize {
-    let of_field = |field: &Field| {
-        let names = field.aliases.iter().chain([&field.name; 2]).map(|name| size_of::<String>() + name.len());
-        names.sum::<usize>() + plan_bytes(&field.kind)
-    };
-    let inner = match kind {
-        Type::Struct(declared) => {
-            let aliases = declared.aliases.iter().map(|name| size_of::<String>() + name.len());
-            declared.fields.iter().map(of_field).chain(aliases).sum()
-        }
-        Type::Union(branches) => branches.iter().map(of_field).sum(),
-        Type::List(inner) | Type::Map(_, inner) => plan_bytes(inner),
-        _ => 0,
-    };
-    size_of::<Field>() + size_of::<Step>() + inner
 }

@@ -29,12 +29,6 @@ impl Span {
         self.contains(schema_id) || self.before == Some(schema_id) || self.after == Some(schema_id)
     }
 
-    /// Returns the ID of the span or of its ends that is nearest to another schema, and still on this side of it.
-    pub(crate) fn nearest_to(self, schema_id: i32) -> i32 {
-        let after = self.after.filter(|after| *after < schema_id);
-        after.or(self.before.filter(|before| *before > schema_id)).unwrap_or(self.last)
-    }
-
     /// Returns the span that contains no other schema, whether its ID is higher or lower.
     pub(crate) fn ended(self) -> Self {
         self.without_field(self.last.saturating_sub(1)).without_field(self.last.saturating_add(1))

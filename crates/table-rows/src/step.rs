@@ -1,6 +1,6 @@
 //! The plan for the values of one schema: a tree in the shape of its type, which names the column of each value.
 
-use chronik_schema::{Meaning, Primitive};
+use chronik_schema::{Field, Meaning, Primitive, Type};
 
 use crate::layout::{Layout, ROOT, ROOT_ID};
 
@@ -62,4 +62,22 @@ impl Step {
         self.node = layout.node(self.id);
         self.children.iter_mut().for_each(|child| child.bind(layout));
     }
+}
+
+/// Estimates the memory of a type and its steps.
+pub(crate) fn plan_bytes(kind: &Type) -> usize {
+    let of_field = |field: &Field| {
+        let names = field.aliases.iter().chain([&field.name; 2]).map(|name| size_of::<String>() + name.len());
+        names.sum::<usize>() + plan_bytes(&field.kind)
+    };
+    let inner = match kind {
+        Type::Struct(declared) => {
+            let aliases = declared.aliases.iter().map(|name| size_of::<String>() + name.len());
+            declared.fields.iter().map(of_field).chain(aliases).sum()
+        }
+        Type::Union(branches) => branches.iter().map(of_field).sum(),
+        Type::List(inner) | Type::Map(_, inner) => plan_bytes(inner),
+        _ => 0,
+    };
+    size_of::<Field>() + size_of::<Step>() + inner
 }

@@ -178,9 +178,9 @@ fn check(form: Form, seed: u64) {
     if form != Form::Messages {
         assert!(columns_of_field.values().all(|columns| columns.len() == 1), "a field is split. {}", context());
     }
-    // A consumer may take a name that returns for the earlier field.
+    // A consumer may take a name that returns for the earlier field. Against their order, records put a reused number in doubt.
     let names = history.names.concat();
-    if BTreeSet::from_iter(&names).len() == names.len() {
+    if BTreeSet::from_iter(&names).len() == names.len() && (history.format() == Format::Avro || order.is_sorted()) {
         let mapping = table.writer.mapping();
         assert_eq!((mapping.split_columns(), mapping.mixed_columns()), (0, 0), "a false report. {}", context());
     }

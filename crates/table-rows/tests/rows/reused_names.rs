@@ -164,7 +164,7 @@ fn the_report_is_what_the_rows_show_in_both_orders() {
         (Form::Message, "a=0 b=1 | b=0 c=1", &[1, 2], BOTH),
         (Form::Record, "a=0 | b<a=0 | b<a=0 a=1 | c<b<a=0 a=1", &[1, 2, 3, 4], NONE),
         (Form::Record, "a=0 | b<a=0 | b=0 | a=0", &[4], NONE),
-        (Form::Record, "c=0 | b=1 c=0 | b=2 d<b=1", &[1, 3], NONE),
+        (Form::Message, "a=0 | b=0 | c=2 | a=1", &[1, 2, 3, 4], NONE),
     ] {
         for order in [order.to_vec(), order.iter().rev().copied().collect()] {
             let (found, reported) = read(form, &parse(versions), &order);
@@ -241,4 +241,37 @@ fn each_message_of_a_schema_is_checked_with_its_first_record() {
         reported(&table)
     });
     assert_eq!(steps, [NONE, NONE, NONE, BOTH]);
+}
+
+#[test]
+fn a_rename_without_records_is_no_flaw_when_its_version_is_out_of_sight() {
+    let versions = parse("a=0 | b<a=0 | b=0 | b=0 c=1");
+    let schemas = Vec::from_iter(versions.iter().map(|fields| Form::Record.schema(fields)));
+    let mut table = Table::of(Format::Avro, &schemas);
+    table.register(Format::Avro, &schemas[0].replace("\"N\"", "\"Other\"").replace("\"a\"", "\"x\""));
+    // The fifth schema has a subject of its own, and then the second version is deleted.
+    for (id, subject, value) in [
+        (1, vec![1, 2, 3], json!({"a": 0})),
+        (3, vec![1, 2, 3], json!({"b": 0})),
+        (5, vec![5], json!({"x": 2})),
+        (4, vec![1, 3, 4], json!({"b": 0, "c": 1})),
+    ] {
+        table.registry.order = Some(subject);
+        table.send(id, value);
+        table.commit();
+        assert_eq!(reported(&table), NONE, "after schema {id}");
+    }
+    assert_eq!(table.columns(), "b int, x int, c int");
+}
+
+#[test]
+fn two_renames_that_free_their_names_are_reported_although_they_look_like_a_shift() {
+    let schemas = ["int32 a = 1; int32 b = 2;", "int32 c = 1; int32 d = 2; int32 a = 3; int32 b = 4;"];
+    for order in [[1, 2], [2, 1]] {
+        let mut table =
+            Table::of(Format::Protobuf, &schemas.map(|fields| format!("syntax = 'proto3'; message M {{ {fields} }}")));
+        table.registry.is_one_subject = true;
+        order.into_iter().for_each(|id| _ = table.send(id, json!({"a": 1})));
+        assert!(reported(&table).is_mixed, "{order:?}");
+    }
 }
