@@ -12,11 +12,12 @@
 //! - `index`, `record`
 //! - `message`, `state`
 //! - `gap`, `parsed`, `resolve`
-//! - `decide`, `topic_subjects`
+//! - `breaks`, `decide`, `topic_subjects`
 //! - `api`
 //! - `registry`
 
 mod api;
+mod breaks;
 mod by_name;
 mod content;
 mod contract;

@@ -173,6 +173,12 @@ impl Registry {
         Some(self.state.live_versions(entry.subject).map(|entry| entry.version.id).collect())
     }
 
+    /// Returns the ids of those versions that may not follow the one before them, as after a permanent deletion.
+    pub fn closest_breaks(&self, id: SchemaId, subjects: &TopicSubjects) -> Option<Vec<i32>> {
+        let (entry, _) = subjects.closest(&self.state, id)?;
+        Some(crate::breaks::of(&self.state, entry.subject))
+    }
+
     /// Returns the id and the schema of the latest version of a topic's first subject.
     pub fn latest_schema(&self, subjects: &TopicSubjects) -> Option<(i32, Arc<Schema>)> {
         let entry = subjects.latest(&self.state)?;

@@ -55,6 +55,12 @@ impl ValueSchemas {
             .map(Option::unwrap_or_default)
     }
 
+    /// See [`Registry::closest_breaks`].
+    pub fn breaks(&self, id: i32) -> Result<Vec<i32>, String> {
+        self.find(&|registry, subjects| registry.closest_breaks(SchemaId::Id(id), subjects))
+            .map(Option::unwrap_or_default)
+    }
+
     /// Returns the latest version of the subject `TOPIC-value`.
     pub fn latest(&mut self) -> Result<Option<Numbered>, String> {
         self.find_current(&Registry::latest_schema)

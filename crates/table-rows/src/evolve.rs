@@ -166,7 +166,10 @@ impl Evolver<'_> {
                 Some((index, evidence)) => (index, Some(evidence)),
                 None => {
                     let mut unfilled = unfilled.iter().map(|index| &columns[*index]);
-                    let half = unfilled.find(|column| self.may_be_half(column, field, (members, scope), depth));
+                    let half = unfilled.find(|column| {
+                        self.may_be_half(column, field, (members, scope), depth)
+                            && !self.was_apart(field, members, column)
+                    });
                     let split_from = half.map(|column| column.id).or_else(|| {
                         [&field.name]
                             .into_iter()
@@ -231,6 +234,7 @@ impl Evolver<'_> {
             let wanted =
                 former.unwrap_or_else(|| wanted_name(&columns[index], is_branch, columns.iter(), &self.origins));
             columns[index].name = names.take(&wanted);
+            self.note_taken_name(columns, id);
         }
         Ok(steps)
     }
@@ -246,6 +250,15 @@ impl Evolver<'_> {
                 origin.reused_from.get_or_insert(schema_id);
             }
         }
+    }
+
+    /// The query for a field gets an earlier one whose column has its name, by a suffix or in the place of a dot.
+    fn note_taken_name(&mut self, columns: &[Column], id: i32) {
+        let name = &self.origins[&id].name;
+        let earlier = columns.iter().filter(|column| column.id != id && column.name == *name);
+        let holder =
+            earlier.map(|column| column.id).find(|other| self.origins.get(other).is_some_and(|it| it.name != *name));
+        self.origins.entry(id).and_modify(|origin| origin.split_from = origin.split_from.or(holder));
     }
 
     /// Engines ignore case, so the query for a new field gets an earlier one that has its name in another case.
@@ -371,13 +384,22 @@ impl Evolver<'_> {
             };
             let rivals = if origin.former.is_empty() { Rivals::default() } else { self.rivals(columns, index) };
             for (position, field) in members.with_columns() {
-                let holds =
-                    |_: &Evidence| origin.is_json == is_json(&field.kind) && can_hold(&column.kind, &field.kind);
+                let holds = |_: &Evidence| {
+                    origin.is_json == is_json(&field.kind)
+                        && can_hold(&column.kind, &field.kind)
+                        && !self.was_apart(field, members, column)
+                };
                 let evidence = scope.evidence(field, origin, &rivals).filter(holds);
                 candidates[position].extend(evidence.map(|evidence| (evidence, index)));
             }
         }
         assign(candidates)
+    }
+
+    /// Returns whether the replaced table had a field and a column's field in two columns. The column must have an origin.
+    fn was_apart(&self, field: &Field, members: Members<'_>, column: &Column) -> bool {
+        let message = members.struct_name.unwrap_or_default();
+        self.before.keeps_apart(&self.parent, (message, field), column, &self.origins[&column.id])
     }
 
     /// The column at `index` must have an origin. This reads all columns, so it is left out where no name can be disputed.

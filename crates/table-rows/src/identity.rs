@@ -10,7 +10,7 @@
 //! field's own name comes first. A former name of two columns counts for neither.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use chronik_iceberg::{Field as Column, Type as ColumnType};
 use chronik_schema::Field;
@@ -59,8 +59,10 @@ pub(crate) struct Scope<'a> {
 #[derive(Default)]
 pub(crate) struct Compared {
     pub(crate) ranks: BTreeSet<i32>,
-    /// Each message, number and name in the earlier ones. Empty until a schema turns out to change the columns.
-    pub(crate) fields: HashSet<(String, Option<u32>, String)>,
+    /// The ranks of the [breaks](crate::Schemas::breaks). A number may have been dropped before each.
+    pub(crate) breaks: BTreeSet<i32>,
+    /// Each message, number and name in the earlier ones, with their ranks. Empty until a schema turns out to change the columns.
+    pub(crate) fields: HashMap<(String, Option<u32>, String), Vec<i32>>,
 }
 
 /// The reasons to take a field for the origin of a column, in the order in which the field prefers its columns.
@@ -196,9 +198,14 @@ impl Scope<'_> {
     /// An equal number proves a rename only between versions that the registry has compared.
     fn was_compared_with(self, field: &Field, origin: &Origin) -> bool {
         let message = self.message.unwrap_or_default();
-        self.compared.is_none_or(|Compared { ranks, fields }| {
-            let was_its_name = || fields.contains(&(message.to_owned(), field.number, origin.name.clone()));
-            ranks.contains(&self.schema_id) && (ranks.contains(&origin.span(message).last) || was_its_name())
+        self.compared.is_none_or(|Compared { ranks, breaks, fields }| {
+            let earlier = fields.get(&(message.to_owned(), field.number, origin.name.clone()));
+            let mut with_its_name = earlier.into_iter().flatten().copied().chain([origin.span(message).last]);
+            let is_unbroken = |rank: i32| {
+                let (low, high) = (rank.min(self.schema_id), rank.max(self.schema_id));
+                !breaks.range(low..=high).any(|at| *at > low)
+            };
+            ranks.contains(&self.schema_id) && with_its_name.any(|rank| ranks.contains(&rank) && is_unbroken(rank))
         })
     }
 

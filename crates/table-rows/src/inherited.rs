@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_iceberg::{Field as Column, Type};
+use chronik_schema::Field;
 
 use crate::identity::suffix;
 use crate::mapping::{Mapping, Origin, Origins, name_hash};
@@ -34,6 +35,8 @@ impl Mapping {
             inherited_paths,
             inherited_typed,
             inherited_splits,
+            // A schema that was deleted and registered again keeps its place.
+            ranks: self.ranks.clone().or(Some(BTreeMap::new())),
             ..Mapping::default()
         }
     }
@@ -51,9 +54,30 @@ impl Mapping {
             let is_sibling = key.strip_prefix(parent).is_some_and(|rest| rest.rfind('/') == Some(0));
             is_sibling && name.to_lowercase() == origin.name.to_lowercase()
         };
-        own.iter().find_map(|key| self.inherited.get(key).cloned()).or_else(|| {
+        let numbered = self.numbered_name(parent, column, origin).cloned();
+        numbered.or_else(|| own.iter().find_map(|key| self.inherited.get(key).cloned())).or_else(|| {
             let is_new = origin.is_of_json_schema() && self.is_new_property(origin);
             (is_new && self.inherited.iter().any(is_taken)).then(|| format!("{}_2", origin.name))
+        })
+    }
+
+    /// Returns whether the replaced table had a Protobuf field of a `message` and that of a column in two columns.
+    pub(crate) fn keeps_apart(
+        &self,
+        parent: &str,
+        (message, field): (&str, &Field),
+        column: &Column,
+        origin: &Origin,
+    ) -> bool {
+        let Some(number) = field.number.filter(|_| !self.inherited.is_empty()) else { return false };
+        let own = self.inherited.get(&numbered_key(&key_of(parent, &field.name, column, origin), message, number));
+        own.is_some_and(|own| self.numbered_name(parent, column, origin).is_some_and(|theirs| theirs != own))
+    }
+
+    fn numbered_name(&self, parent: &str, column: &Column, origin: &Origin) -> Option<&String> {
+        let mut numbers = origin.numbers.iter();
+        numbers.find_map(|(message, number)| {
+            self.inherited.get(&numbered_key(&key(parent, column, origin), message, *number))
         })
     }
 
@@ -70,6 +94,11 @@ pub(crate) fn key(parent: &str, column: &Column, origin: &Origin) -> String {
 
 fn key_of(parent: &str, name: &str, column: &Column, origin: &Origin) -> String {
     format!("{parent}/{name} {}{}", family(&column.kind), if origin.is_json { " json" } else { "" })
+}
+
+/// Returns the further key of a Protobuf field whose name or number another column has too.
+fn numbered_key(key: &str, message: &str, number: u32) -> String {
+    format!("{key} {message} {number}")
 }
 
 /// Returns the name of a column of JSON text whose field has had another type.
@@ -100,9 +129,21 @@ fn collect_disputed(
     let own = || columns.iter().filter_map(|column| Some((column, origins.get(&column.id)?)));
     let renamed = own().filter(|(column, origin)| column.name != origin.name);
     let disputed = BTreeSet::from_iter(renamed.map(|(_, origin)| origin.name.to_lowercase()));
+    // A rebuild may join the columns that are reported as halves of one field.
+    let halves =
+        BTreeSet::from_iter(own().filter_map(|(column, origin)| Some([column.id, origin.split_from?])).flatten());
+    let mut holders = BTreeMap::<_, usize>::new();
+    own().flat_map(|(_, origin)| &origin.numbers).for_each(|number| *holders.entry(number).or_default() += 1);
     for (column, origin) in own() {
         collect_disputed(members(&column.kind), &paths(parents, column, origin), origins, names);
-        if disputed.contains(&origin.name.to_lowercase()) {
+        let has_namesake = disputed.contains(&origin.name.to_lowercase());
+        let is_apart = |number: &(&String, &u32)| (has_namesake || holders[number] > 1) && !halves.contains(&column.id);
+        for (message, number) in origin.numbers.iter().filter(is_apart) {
+            for key in parents.iter().map(|parent| numbered_key(&key(parent, column, origin), message, *number)) {
+                names.entry(key).and_modify(|name| *name = None).or_insert_with(|| Some(column.name.clone()));
+            }
+        }
+        if has_namesake {
             let untyped =
                 parents.iter().filter(|_| origin.is_of_json_schema() && column.name != json_name(column, origin));
             let untyped = untyped.map(|parent| untyped_key(parent, &origin.name));

@@ -23,8 +23,17 @@ const SIDE_BYTES_MAX: usize = 8 << 20;
 struct Departures {
     /// Pairs of columns with the values of one field.
     split: BTreeSet<(i32, i32)>,
-    /// Columns with the values of two fields, each with the rank of the second's first version.
-    mixed: BTreeMap<i32, i32>,
+    /// Columns with the values of two fields.
+    mixed: BTreeSet<i32>,
+}
+
+/// A version near the schema that is checked.
+struct Neighbour {
+    id: i32,
+    rank: i32,
+    /// The table has its records.
+    is_read: bool,
+    whole: Field,
 }
 
 /// A version, on its way through the [`Lines`].
@@ -82,28 +91,39 @@ pub(crate) fn check_columns(
     if format == Format::Json || source.unwraps_debezium || !mapping.note_read(source.schema_id, message) {
         return Ok(());
     }
-    let trees = neighbours(mapping, source, format, schemas)?;
-    let (mut lines, mut departures) = (Lines::default(), Departures::default());
-    for (rank, is_read, whole) in &trees {
-        // The records of a schema keep their columns, so its plan shows where they are.
-        let source = Source { tree: &whole.kind, schema_id: *rank, ..*source };
-        let step = is_read.then(|| evolve(mapping, &source).ok()).flatten().map(|(_, step)| step);
-        let mut version =
-            Version { rank: *rank, has_database_columns: source.has_database_columns, departures: &mut departures };
-        lines.advance(std::slice::from_ref(whole), false, &|_| step.as_ref(), &mut version);
+    let mut versions = neighbours(mapping, source, format, schemas)?;
+    let has_breaks = !schemas.breaks(source.schema_id)?.is_empty();
+    compare(mapping, source, &versions, |version| version.rank);
+    // A version that was deleted and registered again may have records from its earlier place, which its ID still shows.
+    if has_breaks && !versions.is_sorted_by_key(|version| version.id) {
+        versions.sort_by_key(|version| version.id);
+        compare(mapping, source, &versions, |version| version.id);
     }
-    departures.mark(mapping);
     Ok(())
 }
 
-/// Returns the versions around a schema in their order, each with its rank and whether the table has its records. They are those of
+/// Marks the columns that depart from the fields of the `versions`, which are sorted by `place`.
+fn compare(mapping: &mut Mapping, source: &Source<'_>, versions: &[Neighbour], place: fn(&Neighbour) -> i32) {
+    let (mut lines, mut departures) = (Lines::default(), Departures::default());
+    for neighbour @ Neighbour { rank, is_read, whole, .. } in versions {
+        // The records of a schema keep their columns, so its plan shows where they are.
+        let source = Source { tree: &whole.kind, schema_id: *rank, ..*source };
+        let step = is_read.then(|| evolve(mapping, &source).ok()).flatten().map(|(_, step)| step);
+        let (rank, has_database_columns) = (place(neighbour), source.has_database_columns);
+        let mut version = Version { rank, has_database_columns, departures: &mut departures };
+        lines.advance(std::slice::from_ref(whole), false, &|_| step.as_ref(), &mut version);
+    }
+    departures.mark(mapping);
+}
+
+/// Returns the versions around a schema in their order. They are those of
 /// its subject up to the last with records, and the other schemas with records of its type, which may be deleted versions.
 fn neighbours(
     mapping: &Mapping,
     source: &Source<'_>,
     format: Format,
     schemas: &mut dyn Schemas,
-) -> Result<Vec<(i32, bool, Field)>, Unavailable> {
+) -> Result<Vec<Neighbour>, Unavailable> {
     let (versions, read) = (schemas.versions(source.schema_id)?, BTreeSet::from_iter(mapping.read_schema_ids()));
     let end = versions.iter().rposition(|version| read.contains(version)).map_or(0, |index| index + 1);
     let all =
@@ -122,7 +142,10 @@ fn neighbours(
                 |(_, tree): &(usize, Type)| versions.contains(&id) || names(tree).0 == names(source.tree).0;
             let Some((message, tree)) = typed.filter(is_related) else { continue };
             (count, bytes) = (count + 1, bytes + plan_bytes(&tree));
-            found.insert((rank, id), (rank, mapping.has_read(id, message), as_field(tree)));
+            found.insert(
+                (rank, id),
+                Neighbour { id, rank, is_read: mapping.has_read(id, message), whole: as_field(tree) },
+            );
             if count > EARLIER_MAX || bytes > SIDE_BYTES_MAX {
                 break;
             }
@@ -224,7 +247,7 @@ impl<'a> Lines<'a> {
                 && self.families.insert(id, line.family).is_some_and(|family| family != line.family)
                 && line.has_taken_name
             {
-                version.departures.mixed.entry(id).or_insert(version.rank);
+                version.departures.mixed.insert(id);
             }
             let columns = columns.into_iter().chain(filled.map(|id| (id, version.rank)));
             line.column = columns.reduce(|(earlier, first), (id, rank)| {
@@ -285,9 +308,11 @@ impl<'a> Lines<'a> {
 impl Departures {
     /// A column without an origin is one that another program has dropped.
     fn mark(self, mapping: &mut Mapping) {
+        // Any rank above the lowest says that the table has records from before and after the reuse.
+        let rank = mapping.read_schema_ids().map(|id| mapping.rank(id).saturating_add(1)).min();
         let origins = &mut mapping.origins;
-        for (id, rank) in self.mixed {
-            origins.entry(id).and_modify(|origin| origin.reused_from = Some(rank));
+        for id in self.mixed {
+            origins.entry(id).and_modify(|origin| origin.reused_from = rank);
         }
         for (id, other) in self.split {
             let (Some(own), Some(theirs)) = (origins.get(&id), origins.get(&other)) else { continue };

@@ -15,6 +15,9 @@ use crate::step::Step;
 /// The newest ones count.
 pub(crate) const EARLIER_MAX: usize = 64;
 
+/// Beyond this number, a table forgets the places of the schemas that it no longer notes.
+const RANKS_MAX: usize = 1024;
+
 /// The name that a version has for each number of each Protobuf message.
 type Numbers = HashMap<(String, Option<u32>), String>;
 
@@ -32,7 +35,9 @@ pub(crate) fn evolve_version(
     let versions = schemas.versions(source.schema_id)?;
     let mapping = &with_ranks(mapping, &versions, source.schema_id);
     let ranks = schemas.live_versions(source.schema_id)?.into_iter().map(|id| mapping.rank(id)).collect();
-    let (mut compared, schema_id) = (Compared { ranks, ..Compared::default() }, mapping.rank(source.schema_id));
+    let breaks = if format == Format::Protobuf { schemas.breaks(source.schema_id)? } else { Vec::new() };
+    let breaks = breaks.into_iter().map(|id| mapping.rank(id)).collect();
+    let (mut compared, schema_id) = (Compared { ranks, breaks, ..Compared::default() }, mapping.rank(source.schema_id));
     let mut direct = evolve(mapping, &Source { schema_id, compared: Some(&compared), ..*source });
     if direct.as_ref().is_ok_and(|(evolved, _)| is_known(mapping, evolved)) {
         return Ok(direct);
@@ -41,7 +46,9 @@ pub(crate) fn evolve_version(
     for version in earlier.iter().filter(|version| format == Format::Protobuf && compared.ranks.contains(&version.id)) {
         let mut numbers = Numbers::new();
         counterpart(&version.schema, source.tree).into_iter().for_each(|tree| note_numbers(&tree, &mut numbers));
-        compared.fields.extend(numbers.into_iter().map(|((message, number), name)| (message, number, name)));
+        for ((message, number), name) in numbers {
+            compared.fields.entry((message, number, name)).or_default().push(version.id);
+        }
     }
     let source = &Source { schema_id, compared: Some(&compared), ..*source };
     if !compared.fields.is_empty() {
@@ -88,7 +95,9 @@ fn with_ranks(mapping: &Mapping, versions: &[i32], id: i32) -> Mapping {
         }
         // The schema may be deleted, and registered again as a later version.
         ranks.entry(id).or_insert(id);
-        ranks.retain(|id, rank| id != rank || mapping.schemas.contains_key(id));
+        if ranks.len() > RANKS_MAX {
+            ranks.retain(|id, rank| id != rank || mapping.schemas.contains_key(id));
+        }
     }
     mapping
 }

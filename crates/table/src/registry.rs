@@ -151,6 +151,10 @@ impl Schemas for Registry {
         self.schemas.live_versions(id).map_err(|cause| self.fail(&cause))
     }
 
+    fn breaks(&mut self, id: i32) -> Result<Vec<i32>, Unavailable> {
+        self.schemas.breaks(id).map_err(|cause| self.fail(&cause))
+    }
+
     fn owner(&mut self, id: SchemaId) -> Result<SchemaOwner, Unavailable> {
         Ok(match self.schemas.relation(id).map_err(|cause| self.fail(&cause))? {
             Some(Relation::Named(_, Naming::Chosen)) => SchemaOwner::Chosen,

@@ -9,6 +9,7 @@ mod json_properties;
 mod placeholders;
 mod protobuf_numbers;
 mod random;
+mod rebuilds;
 mod reused_names;
 mod types;
 
@@ -36,6 +37,7 @@ struct Registry {
     order: Option<Vec<i32>>,
     /// The IDs that are deleted, or of another subject.
     uncompared: Vec<i32>,
+    breaks: Vec<i32>,
 }
 
 impl Schemas for Registry {
@@ -50,6 +52,10 @@ impl Schemas for Registry {
 
     fn live_versions(&mut self, _: i32) -> Result<Vec<i32>, Unavailable> {
         Ok(self.schemas.iter().map(|schema| schema.id).filter(|id| !self.uncompared.contains(id)).collect())
+    }
+
+    fn breaks(&mut self, _: i32) -> Result<Vec<i32>, Unavailable> {
+        Ok(self.breaks.clone())
     }
 
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable> {

@@ -7,7 +7,7 @@ use chronik_table_rows::{Mapping, Record, RowWriter};
 use fastrand::Rng;
 use serde_json::{Value, json};
 
-use crate::{APPEND, Table, values};
+use crate::{APPEND, Table, avro, values};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 const VERSIONS: usize = 5;
@@ -274,4 +274,16 @@ fn two_renames_that_free_their_names_are_reported_although_they_look_like_a_shif
         order.into_iter().for_each(|id| _ = table.send(id, json!({"a": 1})));
         assert!(reported(&table).is_mixed, "{order:?}");
     }
+}
+
+#[test]
+fn a_field_whose_name_is_that_of_a_second_column_is_a_further_report() {
+    let mut table = Table::of(Format::Avro, &["p: 'int'", "p: 'string'", "p: 'string'; p_string: 'string'"].map(avro));
+    let splits =
+        [(1, json!({"p": 1})), (2, json!({"p": ""})), (3, json!({"p": "", "p_string": ""}))].map(|(id, value)| {
+            table.send(id, value);
+            table.commit();
+            table.writer.mapping().split_columns()
+        });
+    assert_eq!((table.columns().as_str(), splits), ("p int, p_string string, p_string_2 string", [0, 1, 2]));
 }
