@@ -103,7 +103,7 @@ fn needs_consent(segments: usize) -> Problem {
 
 fn left_to_replicas(segments: usize) -> Problem {
     Problem::error(Code::Damaged, format!("damaged segments that were not given up: {segments}"))
-        .why("another replica or the object store may have their records, and this replica would count as whole without them")
+        .why("another replica, an old copy on another disk or the object store may have their records, and this replica would count as whole without them")
         .fix(
             "start the node: it copies them. If it logs `no other replica has them`, stop it and repeat the command. \
              If the other replicas or the store are gone for good, add --force",

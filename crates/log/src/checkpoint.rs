@@ -204,6 +204,18 @@ impl CheckpointFile {
     }
 }
 
+/// Returns whether `copy` is valid to its end, and `file` is missing or is a damaged one of the same length.
+pub(crate) fn is_mended_by(file: Option<&FileHandle>, copy: &FileHandle) -> io::Result<bool> {
+    let is_valid = |file: &FileHandle| {
+        let (bytes, mut at) = (read_all(file)?, 0);
+        while let Some(group) = Group::decode(&bytes[at..]) {
+            at += group.total_bytes();
+        }
+        io::Result::Ok(at > 0 && at == bytes.len())
+    };
+    Ok(file.map_or(Ok(true), |file| io::Result::Ok(file.length()? == copy.length()? && !is_valid(file)?))? && is_valid(copy)?)
+}
+
 /// A group as it lies in the file.
 struct Group<'a> {
     sequence: u64,

@@ -92,6 +92,8 @@ pub struct Directory {
     pub stamp_calls: DiskCalls,
     id: StoreId,
     start: StartId,
+    /// The storage of `data_dir`, whose end each stamp notes.
+    first: Arc<Storage>,
     is_cordoned: AtomicBool,
     /// The newest durable generation of the ledger, for the next stamp.
     generation: AtomicU32,
@@ -104,7 +106,14 @@ pub struct Directory {
 impl Directories {
     /// Returns those of a node that has only `data_dir`.
     pub fn single(path: PathBuf, storage: Arc<Storage>) -> Self {
-        let first = Directory::new(path, FIRST_STORE_ID, 0, Stamp::default(), (storage, Recovered::default()));
+        let first = Directory::new(
+            path,
+            FIRST_STORE_ID,
+            0,
+            Stamp::default(),
+            Arc::clone(&storage),
+            (storage, Recovered::default()),
+        );
         Directories {
             open: vec![first],
             offline: Vec::new(),
@@ -360,6 +369,7 @@ impl Directory {
         id: StoreId,
         start: StartId,
         stamp: Stamp,
+        first: Arc<Storage>,
         (storage, recovered): (Arc<Storage>, Recovered),
     ) -> Self {
         let generation = AtomicU32::new(stamp.generation);
@@ -371,6 +381,7 @@ impl Directory {
             stamp_calls: DiskCalls::default(),
             id,
             start,
+            first,
             is_cordoned: AtomicBool::new(false),
             generation,
             stamping: Mutex::new(()),
@@ -418,7 +429,7 @@ impl Directory {
             let label = self.own_label()?;
             let stamp =
                 Stamp { generation: self.generation.load(Ordering::Relaxed), count: last.count.saturating_add(1) };
-            write_label(disk, &self.path, &Label { stamp, ..label })?;
+            write_label(disk, &self.path, &Label { stamp, first_lsn: self.first.durable_lsn(), ..label })?;
             *self.stamp.lock() = stamp;
             Ok(())
         })

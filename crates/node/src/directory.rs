@@ -179,7 +179,7 @@ pub(crate) fn with_copies(disk: Arc<dyn Disk>, directory: &Path) -> Arc<dyn Disk
             warn!(file = %path.display(), "the disk cannot read a sector; the node uses the second copy of the file");
         }
         CopyEvent::Refilled(path) => {
-            warn!(file = %path.display(), "another program or a power cut has left the file empty; the node uses its second copy")
+            warn!(file = %path.display(), "the file is empty, missing or damaged; the node uses its second copy")
         }
         CopyEvent::Missing { path, cause } if !is_told.swap(true, Ordering::Relaxed) => {
             warn!(file = %path.display(), "a file has no second copy, and the next start tries again: {cause}");

@@ -138,7 +138,9 @@ pub fn repair_stopped(config: &Config, give_up: GiveUp, announce: &Announce<'_>)
             None => image.brokers().count() <= 1,
         });
         let tiered = image.as_ref().ok().and_then(|image| image.tier().log(log));
-        give_up == GiveUp::Lost && (!is_only_replica || tiered.is_some_and(|tiered| offset < tiered.end_offset()))
+        let has_old_copy = stores.open.iter().filter(|store| store.storage.log(log).is_some()).count() > 1;
+        give_up == GiveUp::Lost
+            && (!is_only_replica || has_old_copy || tiered.is_some_and(|tiered| offset < tiered.end_offset()))
     };
     let consent = discards.then_some(Consent { may_have_copy, before_discard, announce });
     let (mut damaged, mut failures) = find_damage(&storage, &config.data_dir, consent.as_ref());

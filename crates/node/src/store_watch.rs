@@ -139,8 +139,11 @@ impl Watched {
         store.commit.stop_writers();
         self.writers.into_iter().for_each(|thread| drop(thread.join()));
         match (!store.is_offline()).then(|| check_and_close(store)) {
-            // No copy that lacks a record has this stamp.
-            Some(Ok(())) => return stamp(stores, store),
+            Some(Ok(())) => {
+                // No copy of `data_dir` from this run has this generation, and no copy of the store that lacks a record this stamp.
+                save(stores);
+                return stamp(stores, store);
+            }
             Some(Err(UpkeepError::Fatal(fatal))) => store.shutdown.fail(&fatal),
             Some(Err(error)) => {
                 warn!("{}: {error}: the next start replays the rest of its write-ahead log", store.path.display())

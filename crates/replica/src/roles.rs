@@ -235,6 +235,9 @@ impl ReplicaManager {
                 if let Some(held) = self.open(id, store, settings, waited)? {
                     self.assign(image, &held, partition, settings, waited);
                 }
+                if self.partitions.rereads.is_wanted(id) {
+                    self.partitions.verifications.wake();
+                }
                 Ok(())
             }
             Step::Closed(change) => {

@@ -167,6 +167,25 @@ fn the_second_copy_replaces_an_emptied_file() {
 }
 
 #[test]
+fn the_second_copy_replaces_a_deleted_or_damaged_checkpoint() {
+    let ((stopped, storage), path) = (filled(), root().join("checkpoint"));
+    storage.close(NOW_MS).unwrap();
+    let whole = stopped.content(&path);
+    for position in (0..whole.len()).step_by(512).map(Some).chain([None]) {
+        let disk = stopped.restart(Stop::PowerCut);
+        match position {
+            Some(at) => {
+                disk.open(&path, OpenMode::Existing).unwrap().write_at(&[IoSlice::new(b"?")], at as u64).unwrap()
+            }
+            None => disk.remove(&path).unwrap(),
+        }
+        let (storage, recovered) = open(&disk, AcceptedLoss::Nothing).unwrap();
+        assert!(recovered.clean && disk.content(&path) == whole, "{position:?}");
+        go_on(&disk, storage, &path);
+    }
+}
+
+#[test]
 fn a_checkpoint_does_not_append_to_its_truncated_file() {
     for length in [0, 1024] {
         let (disk, storage) = filled();

@@ -309,7 +309,7 @@ fn keeps_lost_records() -> bool {
         start_offset: log.log_start_offset(),
         end_offset: log.log_end_offset(),
         committed_offset: log.log_end_offset(),
-        damaged: Vec::new(),
+        ..HeldCopy::default()
     };
     let (_disk, _storage, old) = source();
     [(10, 0), (10, 5), (7, 0), (7, 1), (7, 3), (7, 9), (0, 12)].into_iter().all(|(kept, added)| {
@@ -326,4 +326,21 @@ fn keeps_lost_records() -> bool {
 fn an_old_copy_stays_although_the_present_one_has_grown_past_its_loss() {
     assert!(keeps_lost_records());
     assert!(!without(Rule::OldCopiesAreCompared, keeps_lost_records));
+}
+
+#[test]
+fn a_start_that_has_lost_the_row_of_a_moved_log_does_not_take_it_for_empty() {
+    let ((_disk, _storage, log), path) = (source(), Path::new(DATA).join("checkpoint"));
+    let harms: [fn(&SimDisk, &Path); 2] = [
+        |disk, path| disk.remove(path).unwrap(),
+        |disk, path| disk.open(path, OpenMode::Existing).unwrap().set_length(512).unwrap(),
+    ];
+    for harm in harms {
+        let disk = SimDisk::new(Random::new(2));
+        LogCopy::new(Arc::clone(&log), open(&disk, None)).finish(NOW_MS).unwrap();
+        let disk = disk.restart(Stop::PowerCut);
+        harm(&disk, &path);
+        let options = StorageOptions { wal_file_bytes: 32 << 10, wal_reserve_bytes: 4096, ..StorageOptions::new(DATA) };
+        assert!(matches!(Storage::open(Arc::new(disk), options, NOW_MS), Err(StorageError::Damaged { .. })));
+    }
 }

@@ -251,10 +251,9 @@ def a_start_keeps_an_old_copy_until_the_new_one_has_its_records(cx):
     before.rename(second)
     [new] = segments(first)
     new.unlink()
-    equal(node.start().stop(), 0)
-    assert old.exists() and f"stays in {old.parent}" in node.log_path.read_text()
-    shutil.copy(old, new)
     node.start()
+    eventually(lambda: f"stays in {old.parent}" in node.log_path.read_text(), "the start keeps the old copy")
+    eventually(lambda: "the damaged segment is repaired" in node.log_path.read_text(), "the old copy mends the new one")
     equal(stored(cx, topic, 1), [(0, b"v")])
 
 

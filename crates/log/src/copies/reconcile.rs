@@ -1,10 +1,11 @@
-//! Makes each file and its copy equal at a start. The file decides, unless it cannot be read or was emptied.
+//! Makes each file and its copy equal at a start. The file decides, unless it cannot be read or was emptied, or is a lost or damaged checkpoint.
 
 use std::io::{self, IoSlice};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use super::{CopyEvent, CopyingDisk, is_current, is_emptied, original_of};
+use crate::checkpoint::is_mended_by;
 use crate::disk::{DiskFile, OpenMode, is_bad_sector};
 
 const PIECE_BYTES: usize = 64 << 10;
@@ -24,6 +25,7 @@ impl CopyingDisk {
     /// Fails only if a wrong copy would stay. The reader of a file reports the faults of that file.
     pub(super) fn reconcile(&self) -> io::Result<()> {
         self.remove_outdated_vote()?;
+        self.restore_checkpoint()?;
         self.may_lack_inodes.store(true, Ordering::Relaxed);
         let is_full = self.lacks_inodes() || self.free_bytes() < START_BYTES;
         for directory in [&self.root, &self.metadata, &self.metadata_log] {
@@ -51,6 +53,32 @@ impl CopyingDisk {
         if matches!((sum("vote.tmp"), sum(".vote.tmp.copy")), (Ok(one), Ok(other)) if one != other) {
             self.remove_copy(&self.metadata.join(".vote.copy"))?;
             self.disk.sync_directory(&self.metadata)?;
+        }
+        Ok(())
+    }
+
+    /// A start takes damage in the last group for a torn write, and goes on without that group. A shorter file may be an older
+    /// one that an operator has put back, and a directory without a write-ahead log may have been emptied on purpose.
+    fn restore_checkpoint(&self) -> io::Result<()> {
+        let path = self.root.join("checkpoint");
+        let copy_path = self.copy_of(&path).expect("the checkpoint has a copy");
+        let Ok(copy) = self.disk.open(&copy_path, OpenMode::Read) else { return Ok(()) };
+        let is_needed = match self.disk.open(&path, OpenMode::Read) {
+            Ok(file) => is_mended_by(Some(&file), &copy).unwrap_or(false),
+            Err(error) => {
+                error.kind() == io::ErrorKind::NotFound
+                    && self
+                        .disk
+                        .list(&self.root.join("wal"))
+                        .is_ok_and(|names| names.iter().any(|name| name.ends_with(".wal")))
+                    && is_mended_by(None, &copy).unwrap_or(false)
+            }
+        };
+        if is_needed {
+            copy.sync()?;
+            self.disk.rename(&copy_path, &path)?;
+            self.disk.sync_directory(&self.root)?;
+            (self.report)(CopyEvent::Refilled(path));
         }
         Ok(())
     }

@@ -11,12 +11,15 @@ pub(super) fn encode_label(label: &Label) -> Vec<u8> {
     let mut bytes = [LABEL_MAGIC, &label.owner, &label.id].concat();
     put_stamp(&mut bytes, label.stamp);
     bytes.put_u64(label.start);
+    bytes.put_u64(label.first_lsn);
     bytes
 }
 
 pub(super) fn decode_label(bytes: &[u8]) -> Option<Label> {
     let bytes = &mut bytes.strip_prefix(LABEL_MAGIC)?;
-    Some(Label { owner: id(bytes)?, id: id(bytes)?, stamp: stamp(bytes)?, start: bytes.try_get_u64().unwrap_or(0) })
+    let (owner, id, stamp) = (id(bytes)?, id(bytes)?, stamp(bytes)?);
+    let [start, first_lsn] = [(); 2].map(|()| bytes.try_get_u64().unwrap_or(0));
+    Some(Label { owner, id, stamp, start, first_lsn })
 }
 
 pub(super) fn encode_ledger(ledger: &Ledger) -> Vec<u8> {
@@ -132,12 +135,13 @@ mod tests {
                 assert_eq!(decode_ledger(&encode_ledger(&found)), Some(found));
             }
         }
-        let label = Label { owner: [1; 16], id: [2; 16], stamp, start: 7 };
+        let label = Label { owner: [1; 16], id: [2; 16], stamp, start: 7, first_lsn: 5 };
         let bytes = encode_label(&label);
         assert_eq!(decode_label(&bytes), Some(label));
-        // The label of 0.15 ends after the stamp.
-        let stamp_end = bytes.len() - 8;
-        assert_eq!(decode_label(&bytes[..stamp_end]), Some(Label { start: 0, ..label }));
+        // The label of 0.15 ends after the stamp, and that of 0.20 after the start.
+        let stamp_end = bytes.len() - 16;
+        assert_eq!(decode_label(&bytes[..stamp_end + 8]), Some(Label { first_lsn: 0, ..label }));
+        assert_eq!(decode_label(&bytes[..stamp_end]), Some(Label { start: 0, first_lsn: 0, ..label }));
         assert!((0..stamp_end).all(|end| decode_label(&bytes[..end]).is_none()));
     }
 }

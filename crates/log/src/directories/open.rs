@@ -108,11 +108,17 @@ impl Directories {
             }
             let mut labels =
                 Vec::from_iter(judged.iter_mut().filter_map(|(_, found)| Some(&mut found.as_mut().ok()?.1)));
+            let first_lsn = first.durable_lsn();
+            if labels.iter().any(|label| ledger.has_lost_end(label, first_lsn)) {
+                crate::torn::mark(first.disk(), &root).map_err(failed)?;
+                set_back::mark(first.disk(), &root, FIRST_STORE_ID, set_back::Cause::LostEnd).map_err(failed)?;
+            }
             let start = u128::from_be_bytes(new_id()) as StartId;
             let stamp = ledger.claim(start, &Vec::from_iter(labels.iter().map(|label| **label)));
             for label in &mut labels {
                 label.stamp = stamp;
                 label.start = start;
+                label.first_lsn = first_lsn;
             }
             directories.open[0].write_ledger(&ledger)?;
             first.disk().sync_directory(&root).map_err(failed)?;
@@ -123,7 +129,7 @@ impl Directories {
         let now_ms = opening.now_ms;
         let with_first = |found| (found, Arc::clone(&first));
         let judged = Vec::from_iter(judged.into_iter().map(|(path, found)| (path, found.map(with_first))));
-        let step = move |(found, first): (_, Arc<Storage>)| recover(found, &first, now_ms);
+        let step = move |(found, first): (_, Arc<Storage>)| recover(found, first, now_ms);
         for (path, opened) in each(judged, opening.timeout.map(|_| Duration::MAX), step) {
             match opened {
                 Ok(directory) => directories.open.push(directory),
@@ -218,12 +224,12 @@ impl Opening<'_> {
                     Verdict::Format => self.new_id.ok_or_else(|| Rejection::Empty.to_string())?(),
                     Verdict::Open { id, .. } => id,
                 };
-                let (stamp, start) = match found.contents {
-                    Contents::Store(label) => (label.stamp, label.start),
-                    Contents::Empty | Contents::Other => (Stamp::default(), 0),
+                let (stamp, start, first_lsn) = match found.contents {
+                    Contents::Store(label) => (label.stamp, label.start, label.first_lsn),
+                    Contents::Empty | Contents::Other => (Stamp::default(), 0, 0),
                 };
                 found.options.must_exist = ledger.stores.contains_key(&id);
-                Ok((found, Label { owner: self.owner, id, stamp, start }))
+                Ok((found, Label { owner: self.owner, id, stamp, start, first_lsn }))
             });
             match result {
                 Err(reason) if is_fatal && starts => return Err(DirectoryError::Unusable { path, reason }),
@@ -322,12 +328,12 @@ fn claim((found, label): (Candidate, Label)) -> io::Result<(Candidate, Label)> {
     Ok((found, label))
 }
 
-fn recover((found, label): (Candidate, Label), first: &Storage, now_ms: TimestampMs) -> io::Result<Directory> {
+fn recover((found, label): (Candidate, Label), first: Arc<Storage>, now_ms: TimestampMs) -> io::Result<Directory> {
     let path = found.options.data_directory.clone();
     let witness = Witness { disk: first.disk(), data_dir: first.directory(), store: label.id };
     let opened = witness.open(found.disk, found.options, found.is_accepted, now_ms).map_err(io::Error::other)?;
     opened.0.load_damaged_segments();
-    Ok(Directory::new(path, label.id, label.start, label.stamp, opened))
+    Ok(Directory::new(path, label.id, label.start, label.stamp, first, opened))
 }
 
 /// Takes one step on all disks side by side. The thread of a disk that exceeds the `timeout` is left behind.

@@ -50,6 +50,14 @@ impl PartitionLog {
         self.log_decision(&mut state, EntryKind::LogStart, &offset_payload(self.log_start_offset())).ok()
     }
 
+    /// Appends a cut at the log's end, which changes nothing. A replay without the log's row cannot repeat it, so the start fails
+    /// instead of taking the log for empty.
+    pub(crate) fn attest_row(&self) -> Result<Lsn, ReserveError> {
+        let mut state = self.state.lock();
+        let cut = state.cut_in_tail(self.log_end_offset());
+        self.log_decision(&mut state, EntryKind::Truncate, &cut.encode())
+    }
+
     /// Cuts the log's end: the batch that holds `offset`, and all after it, are gone. Returns when that is durable,
     /// for a follower that must not forget it (KIP-101). For slow paths: it waits for the disk.
     ///

@@ -2,7 +2,7 @@
 //!
 //! 1. The files are copied to `incoming/<topic id>-<partition>`, in rounds. A truncation or a rewrite begins them again.
 //! 2. Once the log takes no more records, the rest follows, and the files are renamed into `topics`.
-//! 3. The log gets its row in the checkpoint, and the empty directory in `incoming` is removed.
+//! 3. The log gets its row in the checkpoint and an entry that needs this row, and the empty directory in `incoming` is removed.
 //!
 //! The batches are verified as they are copied. Damage is noted, so that it is repaired, and moves with the log.
 //! The copy is read back before step 2, and its rest in that step.
@@ -437,6 +437,9 @@ impl LogCopy {
         }
         drop(checkpointer);
         self.is_half_installed = false;
+        // No entry of this write-ahead log has the records, so only the row knows of them.
+        log.attest_row().map_err(|error| failed(&directory)(io::Error::other(error)))?;
+        shared.wal.sync_all().map_err(UpkeepError::from)?;
         // Retention may have left segments before the start.
         shared.note_prune(id, 0);
         for damaged in self.source.shared().damages.all().into_iter().filter(|damaged| damaged.log == id) {

@@ -30,6 +30,7 @@ mod purged;
 pub(crate) mod queue;
 pub mod read;
 pub mod registry;
+pub(crate) mod rereads;
 pub mod restore;
 mod restore_hold;
 pub(crate) mod role;

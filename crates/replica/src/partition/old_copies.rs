@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::sync::Arc;
 
-use chronik_runtime::stores::StoreIndex;
+use chronik_runtime::stores::{Store, StoreIndex};
 use chronik_state::ids::LogId;
+use chronik_state::metadata::Partition;
+use chronik_state::stores::HeldCopy;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -79,4 +82,22 @@ impl OldCopies {
         });
         due
     }
+}
+
+/// A store without the log has an empty copy.
+pub(crate) fn held_copy(store: &Store, id: LogId, partition: &Partition) -> HeldCopy {
+    let Some(log) = store.storage.log(id) else { return HeldCopy::default() };
+    let (end_offset, segments) = (log.log_end_offset(), store.storage.damaged_segments());
+    let damaged = segments.iter().filter(|segment| segment.log == id).map(|segment| segment.base).collect();
+    // The stored high watermark may be old.
+    let committed_offset = if partition.replicas.len() == 1 { end_offset } else { log.high_watermark() };
+    let (epochs, start_offset) = (Arc::unwrap_or_clone(log.epochs()), log.log_start_offset());
+    let given_up = store
+        .storage
+        .given_up_offsets()
+        .into_iter()
+        .filter(|(log, _)| *log == id)
+        .map(|(_, offsets)| offsets)
+        .collect();
+    HeldCopy { epochs, start_offset, end_offset, committed_offset, damaged, given_up }
 }

@@ -10,6 +10,7 @@ use rustc_hash::FxHashMap;
 
 use super::Partition;
 use super::old_copies::OldCopies;
+use super::rereads::Rereads;
 use super::verifications::Verifications;
 
 /// Power of two; so that lookups of different partitions seldom meet.
@@ -23,6 +24,7 @@ pub struct PartitionRegistry {
     /// Those among them that a move waits for.
     pub verifications: Verifications,
     pub(crate) old_copies: OldCopies,
+    pub(crate) rereads: Rereads,
 }
 
 /// The reason why this node cannot serve a request for a partition.
@@ -40,8 +42,8 @@ pub enum LookupError {
 impl PartitionRegistry {
     /// Creates an empty registry. A read-only follower copies all partitions of a configured leader.
     pub fn new(is_read_only_follower: bool) -> Self {
-        let (shards, version, verifications, old_copies) = Default::default();
-        PartitionRegistry { is_read_only_follower, shards, version, verifications, old_copies }
+        let (shards, version, verifications, old_copies, rereads) = Default::default();
+        PartitionRegistry { is_read_only_follower, shards, version, verifications, old_copies, rereads }
     }
 
     /// Returns the partition if this node leads it.

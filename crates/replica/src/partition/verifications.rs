@@ -54,6 +54,11 @@ impl Verifications {
         }
     }
 
+    /// Makes the repair threads look for other work.
+    pub(crate) fn wake(&self) {
+        self.has_work.send_replace(());
+    }
+
     pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
         self.has_work.subscribe()
     }

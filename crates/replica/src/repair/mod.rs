@@ -18,6 +18,7 @@ mod leader;
 mod lost;
 pub mod offline;
 mod peer;
+mod reread;
 mod scrub;
 mod source;
 mod verify;
@@ -52,6 +53,7 @@ use crate::replication::Replication;
 use copy::Transfer;
 use inventory::Inventory;
 use peer::Answer;
+use reread::Rereader;
 use scrub::Scrub;
 use source::Source;
 use verify::Verifier;
@@ -120,7 +122,7 @@ async fn work(handles: &RepairHandles) {
     let (mut verifier, mut verifications) = (Verifier::default(), handles.partitions.verifications.subscribe());
     // The first look covers damage that was known before the waker was set.
     let mut look_at = Some(Instant::now() + LOOK_EVERY);
-    let mut given_up = given_up::Watch::new();
+    let (mut given_up, mut rereader) = (given_up::Watch::new(), Rereader::default());
     loop {
         let due_at = [scrub.next_at(), given_up.next_at].into_iter().flatten().fold(inventory.next_at, Instant::min);
         match look_at {
@@ -136,9 +138,9 @@ async fn work(handles: &RepairHandles) {
             scrub.step(handles);
         });
         given_up.step(handles).await;
-        let reads_on = verifier.step(handles);
+        let reads_on = verifier.step(handles) | as_class(IoClass::Scrub, || rereader.step(handles));
         let pause = if repair.look(handles).await || reads_on { Duration::ZERO } else { LOOK_EVERY };
-        look_at = (!repair.is_idle() || !verifier.is_idle()).then(|| Instant::now() + pause);
+        look_at = (!repair.is_idle() || !verifier.is_idle() || !rereader.is_idle()).then(|| Instant::now() + pause);
     }
 }
 
@@ -352,8 +354,9 @@ async fn mend_at(
     // Only the follower decides to give up committed records.
     let shared_end_offset = shared_end_offset.max(log.high_watermark());
     let (mut all_lack_them, mut is_unreplicated, leader_epoch) = (true, false, partition.leader_epoch);
-    // The object store comes last.
-    for replica in others(partition, handles.config.node_id).into_iter().map(Some).chain([None]) {
+    // The old copies of this node come next, and the object store last.
+    let own = handles.config.node_id;
+    for replica in others(partition, own).into_iter().chain([own]).map(Some).chain([None]) {
         let answer = match replica {
             Some(id) => source::ask_replica(handles, id, log, offset).await,
             None => Some((Source::Store.fetch(handles, log, offset).await, Source::Store)),

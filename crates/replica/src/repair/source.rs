@@ -1,4 +1,4 @@
-//! The places from which a repair takes batches: another replica, or the object store.
+//! The places from which a repair takes batches: another replica, an old copy on this node, or the object store.
 
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use tracing::debug;
 
 use super::RepairHandles;
 use super::peer::{self, Answer, Records, Route};
+use crate::partition::old_copies::held_copy;
 use crate::tier_cache::read::ReadPurpose;
 
 /// A load that takes longer goes on, and the next attempt finds its batches in the cache.
@@ -20,6 +21,8 @@ const READ_BYTES: usize = 1 << 20;
 
 pub(super) enum Source {
     Replica(Route),
+    /// See [`read_old_copy`].
+    OldCopy,
     Store,
 }
 
@@ -28,18 +31,22 @@ impl Source {
     pub(super) async fn fetch(&self, handles: &RepairHandles, log: &PartitionLog, offset: Offset) -> Answer {
         match self {
             Source::Replica(route) => peer::fetch(handles, route, log.id(), offset).await.unwrap_or(Answer::Later),
+            Source::OldCopy => read_old_copy(handles, log, offset).map_or(Answer::None, Answer::Records),
             Source::Store => read_tiered(handles, log, offset).await,
         }
     }
 }
 
-/// Returns the answer of a replica, and the route that has reached it; `None` if none has.
+/// Returns the answer of a replica, and the route that has reached it; `None` if none has. This node answers from its old copies.
 pub(super) async fn ask_replica(
     handles: &RepairHandles,
     id: BrokerId,
     log: &PartitionLog,
     offset: Offset,
 ) -> Option<(Answer, Source)> {
+    if id == handles.config.node_id {
+        return Some((Source::OldCopy.fetch(handles, log, offset).await, Source::OldCopy));
+    }
     let image = handles.metadata.image();
     for route in peer::routes(handles, image.broker(id)?).await {
         match peer::fetch(handles, &route, log.id(), offset).await {
@@ -48,6 +55,23 @@ pub(super) async fn ask_replica(
         }
     }
     None
+}
+
+/// Reads the copy that a move or a rebuild has left on another disk. Below a compaction, it could bring deleted keys back.
+fn read_old_copy(handles: &RepairHandles, log: &PartitionLog, offset: Offset) -> Option<Records> {
+    let (id, image) = (log.id(), handles.metadata.image());
+    let partition = image.partition(id.topic, id.partition)?;
+    let is_unchanged = |log: &PartitionLog| {
+        [log.compacted_end_offset(), log.purged_offset()].into_iter().all(|end| end.is_ok_and(|end| end <= offset))
+    };
+    handles.stores.online().filter(|store| store.index != handles.store).find_map(|store| {
+        let old = store.storage.log(id).filter(|old| is_unchanged(old) && is_unchanged(log))?;
+        let present = held_copy(handles.stores.at(handles.store), id, partition);
+        let end_offset = held_copy(store, id, partition).shared_end(&present, offset)?;
+        let request = ReadRequest { offset, max_bytes: READ_BYTES, end_offset, at_least_one: true, now_ms: now_ms() };
+        let bytes = old.read(request).ok()?.to_vec().ok().filter(|bytes| !bytes.is_empty())?;
+        Some(Records { bytes: Bytes::from(bytes), high_watermark: log.high_watermark() })
+    })
 }
 
 async fn read_tiered(handles: &RepairHandles, log: &PartitionLog, offset: Offset) -> Answer {

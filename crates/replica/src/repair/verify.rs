@@ -109,7 +109,7 @@ impl Reading {
                     "verifying the records before other replicas are removed"
                 );
             }
-            if let Err(error) = self.read_next(handles, log) {
+            if let Err(error) = read_next(&mut self.places, handles, log) {
                 if !std::mem::replace(&mut self.has_warned, true) {
                     warn!(partition = partition(), "the move waits, because this replica cannot be verified: {error}");
                 }
@@ -118,23 +118,28 @@ impl Reading {
         }
         Some(true)
     }
+}
 
-    fn read_next(&mut self, handles: &RepairHandles, log: &PartitionLog) -> Result<(), ReadError> {
-        let Some(places) = &mut self.places else {
-            log.inspect_files(now_ms())?;
-            let bases: Vec<Offset> = log.segments(now_ms())?;
-            self.places = Some(bases.into_iter().rev().map(Place::start_of).collect());
-            return Ok(());
-        };
-        let Some(place) = places.last().copied() else { return Ok(()) };
-        let checked = log.check(place, STEP_BYTES, now_ms())?;
-        places.pop();
-        match checked {
-            Checked::Until(next) => places.push(next),
-            Checked::Whole => {}
-            // The repair reads the rest of the segment.
-            Checked::Damaged(_) => handles.storage.note_damaged(log.id(), place.base),
-        }
-        Ok(())
+/// Verifies the next piece of a log, and notes its damage. `left` has the segments that are left, or `None` before they are listed.
+pub(super) fn read_next(
+    left: &mut Option<Vec<Place>>,
+    handles: &RepairHandles,
+    log: &PartitionLog,
+) -> Result<(), ReadError> {
+    let Some(places) = left else {
+        log.inspect_files(now_ms())?;
+        let bases: Vec<Offset> = log.segments(now_ms())?;
+        *left = Some(bases.into_iter().rev().map(Place::start_of).collect());
+        return Ok(());
+    };
+    let Some(place) = places.last().copied() else { return Ok(()) };
+    let checked = log.check(place, STEP_BYTES, now_ms())?;
+    places.pop();
+    match checked {
+        Checked::Until(next) => places.push(next),
+        Checked::Whole => {}
+        // The repair reads the rest of the segment.
+        Checked::Damaged(_) => handles.storage.note_damaged(log.id(), place.base),
     }
+    Ok(())
 }

@@ -50,6 +50,7 @@ impl ReplicaManager {
             self.partitions.old_copies.has_checked.notified().await;
             let _no_change = metadata.lock_raft().await;
             let image = metadata.image();
+            self.delete_after_rereads(&image);
             for ((index, id), checked) in self.partitions.old_copies.take_due(|id| self.is_behind(id)) {
                 let held =
                     image.partition(id.topic, id.partition).filter(|it| it.replicas.contains(&self.config.node_id));

@@ -10,12 +10,13 @@ use chronik_state::ids::LogId;
 use chronik_state::metadata::offline::ReplicaChange;
 use chronik_state::metadata::record::{Record, Room};
 use chronik_state::metadata::{Image, Partition};
-use chronik_state::stores::{HeldCopy, OnlineStore, may_return};
+use chronik_state::stores::{OnlineStore, Step, may_return};
 use tokio::time::{Duration, sleep};
 use tracing::{error, warn};
 
 use super::behind::Waited;
 use super::{ReplicaManager, RoleListener};
+use crate::partition::old_copies::held_copy;
 
 /// The requests in one heartbeat or decision.
 const CHANGES_MAX: usize = 5_000;
@@ -117,6 +118,7 @@ impl ReplicaManager {
     pub(super) fn keeps_old_copy(&self, old: &Store, id: LogId, partition: &Partition) -> bool {
         self.stores.directories.keeps_spare(old.index, partition, self.config.node_id)
             || self.needs_old_copy(old, id, partition)
+            || self.partitions.rereads.is_wanted(id)
     }
 
     /// Returns the store of a replica, if it is online.
@@ -124,7 +126,7 @@ impl ReplicaManager {
         self.stores.online().find(|store| self.stores.directories.keeps(store.index, id))
     }
 
-    /// See [`HeldCopy::may_exceed`]. It also holds for a replica out of sync, because the other nodes may be lost next.
+    /// See [`chronik_state::stores::HeldCopy::may_exceed`]. It also holds for a replica out of sync, because the other nodes may be lost next.
     fn needs_old_copy(&self, old: &Store, id: LogId, partition: &Partition) -> bool {
         let present = self.store_of(id).map(|store| held_copy(store, id, partition));
         let is_needed = held_copy(old, id, partition).may_exceed(present.as_ref());
@@ -136,7 +138,8 @@ impl ReplicaManager {
         is_needed
     }
 
-    /// As [`Self::needs_old_copy`], for a start. No reader has met the lost files of the present copy yet.
+    /// As [`Self::needs_old_copy`], for a start. No reader has met the damage of the present copy yet, so the old one
+    /// stays until a repair thread has read that.
     fn start_needs_old_copy(&self, old: &Store, id: LogId, partition: &Partition) -> bool {
         if is_given_up(old, id) {
             return false;
@@ -145,6 +148,29 @@ impl ReplicaManager {
             // It notes a file that cannot be opened as damaged.
             let _ = log.inspect_files(now_ms());
         }
+        self.partitions.rereads.ask(id);
+        self.warn_if_needed(old, id, partition) || self.partitions.rereads.is_wanted(id)
+    }
+
+    /// Deletes the old copies of the replicas that a repair thread has read. No change of the metadata may be under way.
+    pub(super) fn delete_after_rereads(&self, image: &Image) {
+        let own = self.config.node_id;
+        for id in self.partitions.rereads.take_read() {
+            // A replica that is closed for a move has a second log, which is no old copy. Its next opening decides.
+            let held = image.partition(id.topic, id.partition).zip(self.partitions.partition(id));
+            let Some((partition, open)) = held else { continue };
+            if self.stores.directories.step(id, partition, own, &self.online(image)) == Step::Open(open.store) {
+                self.delete_spares(image, id, partition, open.store);
+                let others = self.stores.online().filter(|old| old.index != open.store);
+                for old in others.filter(|old| old.storage.log(id).is_some()) {
+                    self.warn_if_needed(old, id, partition);
+                }
+            }
+        }
+    }
+
+    /// As [`Self::needs_old_copy`], with a warning.
+    fn warn_if_needed(&self, old: &Store, id: LogId, partition: &Partition) -> bool {
         let is_needed = self.needs_old_copy(old, id, partition);
         if let Some(log) = old.storage.log(id).filter(|_| is_needed) {
             warn!(
@@ -228,17 +254,6 @@ impl ReplicaManager {
 
 fn is_given_up(old: &Store, id: LogId) -> bool {
     old.storage.log(id).is_some_and(|log| log.directory().join(GIVEN_UP_FILE).exists())
-}
-
-/// A store without the log has an empty copy.
-fn held_copy(store: &Store, id: LogId, partition: &Partition) -> HeldCopy {
-    let Some(log) = store.storage.log(id) else { return HeldCopy::default() };
-    let (end_offset, segments) = (log.log_end_offset(), store.storage.damaged_segments());
-    let damaged = segments.iter().filter(|segment| segment.log == id).map(|segment| segment.base).collect();
-    // The stored high watermark may be old.
-    let committed_offset = if partition.replicas.len() == 1 { end_offset } else { log.high_watermark() };
-    let (epochs, start_offset) = (Arc::unwrap_or_clone(log.epochs()), log.log_start_offset());
-    HeldCopy { epochs, start_offset, end_offset, committed_offset, damaged }
 }
 
 /// Takes a further store offline after an error, and returns `None`. An error of the first store is the node's.

@@ -14,6 +14,8 @@ pub struct Label {
     pub stamp: Stamp,
     /// The last start that has opened the store.
     pub start: StartId,
+    /// The write-ahead log of `data_dir` was durable up to here at the stamp. Versions before 0.21 write none, which is 0.
+    pub first_lsn: u64,
 }
 
 /// The contents of a directory.
@@ -91,6 +93,12 @@ impl Ledger {
             Some(rejection) if !is_accepted => Err(rejection),
             mismatch => Ok(Verdict::Open { id: label.id, is_torn: mismatch.is_some() }),
         }
+    }
+
+    /// Returns whether `data_dir`, whose write-ahead log ends at `end_lsn`, is a copy from before the stamp of a store, and from
+    /// after the last save of the ledger. An earlier label may know of entries whose loss an earlier start has reported.
+    pub fn has_lost_end(&self, label: &Label, end_lsn: u64) -> bool {
+        label.stamp.generation == self.generation && label.first_lsn > end_lsn
     }
 
     /// Returns the stores that lack confirmed records if a directory with these `contents` is used by this `verdict`.

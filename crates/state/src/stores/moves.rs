@@ -9,6 +9,7 @@
 //! For its partition, the switch is a short, clean stop of the replica. A move that fails returns with the old log.
 
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use super::{Ledger, StoreId};
 use crate::ids::{BrokerId, LogId, Offset};
@@ -61,6 +62,8 @@ pub struct HeldCopy {
     pub committed_offset: Offset,
     /// The base offsets of its damaged and missing segments.
     pub damaged: Vec<Offset>,
+    /// The offsets that `repair` has given up.
+    pub given_up: Vec<Range<Offset>>,
 }
 
 impl HeldCopy {
@@ -71,8 +74,24 @@ impl HeldCopy {
             let last_epoch = |copy: &HeldCopy| copy.epochs.epoch_at(copy.end_offset - 1);
             let is_longer = self.end_offset > present.end_offset && last_epoch(self) >= last_epoch(present);
             let is_damaged = present.damaged.iter().any(|base| *base < self.end_offset && !self.damaged.contains(base));
-            is_longer || is_damaged || (self.has_diverged(present) && upheld(Rule::OldCopiesAreCompared))
+            let has_had = |lost: &Range<Offset>| {
+                lost.start < self.end_offset
+                    && lost.end > self.start_offset.max(present.start_offset)
+                    && !self.given_up.contains(lost)
+            };
+            is_longer
+                || is_damaged
+                || present.given_up.iter().any(has_had)
+                || (self.has_diverged(present) && upheld(Rule::OldCopiesAreCompared))
         })
+    }
+
+    /// Returns the end of the records from `offset` on that this copy has in common with the `present` one, which can take them
+    /// for its damaged ones. Within one leader epoch, an offset has one record.
+    pub fn shared_end(&self, present: &HeldCopy, offset: Offset) -> Option<Offset> {
+        let epoch = self.epochs.epoch_at(offset).filter(|own| present.epochs.epoch_at(offset) == Some(*own))?;
+        let end_in = |copy: &HeldCopy| Some(copy.epochs.end_offset_for(epoch, copy.end_offset)?.end_offset);
+        Some(end_in(self)?.min(end_in(present)?)).filter(|end| (self.start_offset..*end).contains(&offset))
     }
 
     /// Returns whether `present` lacks the last committed record of this copy, other than by retention.
@@ -113,7 +132,14 @@ mod tests {
             if epoch > 2 {
                 epochs.assign(epoch, 8);
             }
-            HeldCopy { epochs, start_offset: 0, end_offset, committed_offset: 8, damaged: damaged.to_vec() }
+            HeldCopy {
+                epochs,
+                start_offset: 0,
+                end_offset,
+                committed_offset: 8,
+                damaged: damaged.to_vec(),
+                given_up: Vec::new(),
+            }
         };
         let old = copy(2, 10, &[4]);
         assert!(old.may_exceed(None));
@@ -123,6 +149,17 @@ mod tests {
         for present in [copy(2, 10, &[4]), copy(3, 9, &[]), copy(3, 20, &[10])] {
             assert!(!old.may_exceed(Some(&present)), "{present:?}");
         }
+        let repaired = |lost: Range<Offset>, start_offset| HeldCopy {
+            given_up: Vec::from([lost]),
+            start_offset,
+            ..copy(2, 20, &[])
+        };
+        let keeps =
+            [repaired(3..4, 0), repaired(3..4, 4), repaired(10..12, 0)].map(|present| old.may_exceed(Some(&present)));
+        assert_eq!(keeps, [true, false, false]);
+        let ends =
+            [(2, 3), (3, 3), (3, 8), (2, 10)].map(|(epoch, offset)| old.shared_end(&copy(epoch, 20, &[]), offset));
+        assert_eq!(ends, [Some(10), Some(8), None, None]);
         let committed = HeldCopy { committed_offset: 10, ..old };
         assert!(committed.may_exceed(Some(&copy(3, 9, &[]))) && committed.may_exceed(Some(&copy(3, 20, &[]))));
         assert!(!committed.may_exceed(Some(&HeldCopy { start_offset: 10, ..copy(3, 20, &[]) })));

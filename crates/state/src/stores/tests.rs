@@ -7,7 +7,8 @@ use crate::metadata::{Controller, ElectionType, Partition};
 use crate::rule::{Rule, without};
 
 const LOG: LogId = LogId { topic: TopicId([7; 16]), partition: 0 };
-const FORMATTED: Label = Label { owner: [1; 16], id: [2; 16], stamp: Stamp { generation: 0, count: 0 }, start: 0 };
+const FORMATTED: Label =
+    Label { owner: [1; 16], id: [2; 16], stamp: Stamp { generation: 0, count: 0 }, start: 0, first_lsn: 0 };
 
 /// Two nodes, and a topic of six partitions that node 1 leads.
 fn cluster(replicas: &[i32], level: i16) -> Controller {
@@ -145,6 +146,15 @@ fn opened(ledger: &mut Ledger, start: StartId, label: Label) -> Label {
 
 fn rejection(ledger: &Ledger, label: Label) -> Option<Rejection> {
     ledger.identify(label.owner, "/a", Contents::Store(label), false, &[]).err()
+}
+
+#[test]
+fn a_label_shows_a_data_dir_that_is_older_within_one_generation() {
+    let mut ledger = Ledger::default();
+    let label = Label { first_lsn: 100, ..claimed(&mut ledger, 1, FORMATTED) };
+    assert_eq!([99, 100, 101].map(|end_lsn| ledger.has_lost_end(&label, end_lsn)), [true, false, false]);
+    claimed(&mut ledger, 2, label);
+    assert!(!ledger.has_lost_end(&label, 99), "a start has run without this store");
 }
 
 #[test]
