@@ -6,18 +6,20 @@ use crate::parsed::reach;
 use crate::state::{Entry, State};
 use crate::subject::Subject;
 
-/// Returns their ids. Such a version comes after a permanently deleted one, skips a version of an import, or may be an earlier one
-/// that a producer has registered again after its deletion.
-pub(crate) fn of(state: &State, subject: &Subject) -> Vec<i32> {
-    let (mut breaks, mut before, mut has_gap, mut highest_id) = (Vec::new(), None::<Entry<'_>>, false, 0);
+/// Returns their ids, each with whether only its imported types are in doubt, because it skips a version of an import. The others
+/// come after a permanently deleted version, or lie beside one that a producer may have registered again after its deletion.
+pub(crate) fn of(state: &State, subject: &Subject) -> Vec<(i32, bool)> {
+    let (mut breaks, mut before, mut highest_id) = (Vec::new(), None::<Entry<'_>>, 0);
+    let (mut has_gap, mut follows_return) = (false, false);
     for entry in state.versions(subject) {
         let follows_gap = entry.number.saturating_sub(1) != before.map_or(0, |before| before.number);
         has_gap |= follows_gap;
         let may_have_returned = has_gap && entry.version.id < highest_id;
-        if before.is_some_and(|before| follows_gap || may_have_returned || skips_import(state, before, entry)) {
-            breaks.push(entry.version.id);
+        let is_whole = follows_gap || may_have_returned || follows_return;
+        if before.is_some_and(|before| is_whole || skips_import(state, before, entry)) {
+            breaks.push((entry.version.id, !is_whole));
         }
-        (before, highest_id) = (Some(entry), highest_id.max(entry.version.id));
+        (before, highest_id, follows_return) = (Some(entry), highest_id.max(entry.version.id), may_have_returned);
     }
     breaks
 }

@@ -173,8 +173,9 @@ impl Registry {
         Some(self.state.live_versions(entry.subject).map(|entry| entry.version.id).collect())
     }
 
-    /// Returns the ids of those versions that may not follow the one before them, as after a permanent deletion.
-    pub fn closest_breaks(&self, id: SchemaId, subjects: &TopicSubjects) -> Option<Vec<i32>> {
+    /// Returns the ids of those versions that may not follow the one before them, as after a permanent deletion. With true, that
+    /// holds only for their imports.
+    pub fn closest_breaks(&self, id: SchemaId, subjects: &TopicSubjects) -> Option<Vec<(i32, bool)>> {
         let (entry, _) = subjects.closest(&self.state, id)?;
         Some(crate::breaks::of(&self.state, entry.subject))
     }

@@ -56,7 +56,7 @@ impl ValueSchemas {
     }
 
     /// See [`Registry::closest_breaks`].
-    pub fn breaks(&self, id: i32) -> Result<Vec<i32>, String> {
+    pub fn breaks(&self, id: i32) -> Result<Vec<(i32, bool)>, String> {
         self.find(&|registry, subjects| registry.closest_breaks(SchemaId::Id(id), subjects))
             .map(Option::unwrap_or_default)
     }

@@ -218,6 +218,11 @@ impl Schema {
         }
     }
 
+    /// Returns whether the schema has a Protobuf message of this full name in its own text, and not from an import.
+    pub fn declares_message(&self, name: &str) -> bool {
+        matches!(&self.parsed, Parsed::Protobuf(protobuf) if protobuf.declares(name))
+    }
+
     /// Returns the type of all payloads with this [`Payload::message`]. It fails for a tree that is too large.
     pub fn tree(&self, message: usize) -> Result<Type, RecordError> {
         match &self.parsed {

@@ -225,6 +225,7 @@ impl Evolver<'_> {
         }
         if !unnamed.is_empty() && !is_branch {
             self.note_case_twins(columns);
+            unnamed.extend(self.before.free_suffixed_names(&self.parent, columns, &self.origins));
         }
         let mut names = Names::of(columns, depth == 1);
         unnamed.sort_by_key(|id| (self.before.is_new_property(&self.origins[id]), needs_other_name(&self.origins[id])));

@@ -11,9 +11,10 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 
 use chronik_iceberg::{Field as Column, Type as ColumnType};
-use chronik_schema::Field;
+use chronik_schema::{Field, Schema};
 
 use crate::mapping::{Origin, Origins};
 use crate::span::Span;
@@ -60,7 +61,9 @@ pub(crate) struct Scope<'a> {
 pub(crate) struct Compared {
     pub(crate) ranks: BTreeSet<i32>,
     /// The ranks of the [breaks](crate::Schemas::breaks). A number may have been dropped before each.
-    pub(crate) breaks: BTreeSet<i32>,
+    pub(crate) breaks: Vec<(i32, bool)>,
+    /// Tells the imported messages from its own. Only set if there are breaks.
+    pub(crate) schema: Option<Arc<Schema>>,
     /// Each message, number and name in the earlier ones, with their ranks. Empty until a schema turns out to change the columns.
     pub(crate) fields: HashMap<(String, Option<u32>, String), Vec<i32>>,
 }
@@ -198,12 +201,13 @@ impl Scope<'_> {
     /// An equal number proves a rename only between versions that the registry has compared.
     fn was_compared_with(self, field: &Field, origin: &Origin) -> bool {
         let message = self.message.unwrap_or_default();
-        self.compared.is_none_or(|Compared { ranks, breaks, fields }| {
+        self.compared.is_none_or(|Compared { ranks, breaks, schema, fields }| {
             let earlier = fields.get(&(message.to_owned(), field.number, origin.name.clone()));
             let mut with_its_name = earlier.into_iter().flatten().copied().chain([origin.span(message).last]);
             let is_unbroken = |rank: i32| {
                 let (low, high) = (rank.min(self.schema_id), rank.max(self.schema_id));
-                !breaks.range(low..=high).any(|at| *at > low)
+                let is_own = || schema.as_ref().is_some_and(|schema| schema.declares_message(message));
+                breaks.iter().all(|&(at, is_of_imports)| at <= low || at > high || (is_of_imports && is_own()))
             };
             ranks.contains(&self.schema_id) && with_its_name.any(|rank| ranks.contains(&rank) && is_unbroken(rank))
         })

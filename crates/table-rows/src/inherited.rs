@@ -12,6 +12,8 @@ use crate::paths;
 
 /// The paths of former names under which one struct is known.
 const PATHS_MAX: usize = 8;
+/// The end of a [`numbered_key`] that names no column of the rebuilt table, and only keeps two fields apart.
+const FORMER: &str = " former";
 
 impl Mapping {
     /// Returns the empty mapping for a table that replaces this one. Names that no record has claimed yet pass on.
@@ -54,7 +56,7 @@ impl Mapping {
             let is_sibling = key.strip_prefix(parent).is_some_and(|rest| rest.rfind('/') == Some(0));
             is_sibling && name.to_lowercase() == origin.name.to_lowercase()
         };
-        let numbered = self.numbered_name(parent, column, origin).cloned();
+        let numbered = numbered_keys(parent, column, origin).find_map(|key| self.inherited.get(&key).cloned());
         numbered.or_else(|| own.iter().find_map(|key| self.inherited.get(key).cloned())).or_else(|| {
             let is_new = origin.is_of_json_schema() && self.is_new_property(origin);
             (is_new && self.inherited.iter().any(is_taken)).then(|| format!("{}_2", origin.name))
@@ -70,15 +72,25 @@ impl Mapping {
         origin: &Origin,
     ) -> bool {
         let Some(number) = field.number.filter(|_| !self.inherited.is_empty()) else { return false };
-        let own = self.inherited.get(&numbered_key(&key_of(parent, &field.name, column, origin), message, number));
-        own.is_some_and(|own| self.numbered_name(parent, column, origin).is_some_and(|theirs| theirs != own))
+        let name_of = |key: String| self.inherited.get(&key).or_else(|| self.inherited.get(&(key + FORMER)));
+        let own = name_of(numbered_key(&key_of(parent, &field.name, column, origin), message, number));
+        own.is_some_and(|own| {
+            numbered_keys(parent, column, origin).find_map(name_of).is_some_and(|theirs| theirs != own)
+        })
     }
 
-    fn numbered_name(&self, parent: &str, column: &Column, origin: &Origin) -> Option<&String> {
-        let mut numbers = origin.numbers.iter();
-        numbers.find_map(|(message, number)| {
-            self.inherited.get(&numbered_key(&key(parent, column, origin), message, *number))
-        })
+    /// Clears the names of the Protobuf columns that have a suffix because a field had their inherited name until its rename.
+    /// Returns their IDs.
+    pub(crate) fn free_suffixed_names(&self, parent: &str, columns: &mut [Column], origins: &Origins) -> Vec<i32> {
+        let waits = |column: &Column| {
+            let inherited =
+                numbered_keys(parent, column, origins.get(&column.id)?).find_map(|key| self.inherited.get(&key))?;
+            (column.name == format!("{inherited}_2") && columns.iter().all(|other| other.name != *inherited))
+                .then_some(column.id)
+        };
+        let ids = Vec::from_iter(columns.iter().filter_map(waits));
+        columns.iter_mut().filter(|column| ids.contains(&column.id)).for_each(|column| column.name.clear());
+        ids
     }
 
     /// Forgets the renames of the replaced tables, so that none counts as missed.
@@ -96,9 +108,13 @@ fn key_of(parent: &str, name: &str, column: &Column, origin: &Origin) -> String 
     format!("{parent}/{name} {}{}", family(&column.kind), if origin.is_json { " json" } else { "" })
 }
 
-/// Returns the further key of a Protobuf field whose name or number another column has too.
+/// Returns the further key of a Protobuf field that was renamed, or whose name or number another column has had.
 fn numbered_key(key: &str, message: &str, number: u32) -> String {
     format!("{key} {message} {number}")
+}
+
+fn numbered_keys(parent: &str, column: &Column, origin: &Origin) -> impl Iterator<Item = String> {
+    origin.numbers.iter().map(move |(message, number)| numbered_key(&key(parent, column, origin), message, *number))
 }
 
 /// Returns the name of a column of JSON text whose field has had another type.
@@ -129,17 +145,23 @@ fn collect_disputed(
     let own = || columns.iter().filter_map(|column| Some((column, origins.get(&column.id)?)));
     let renamed = own().filter(|(column, origin)| column.name != origin.name);
     let disputed = BTreeSet::from_iter(renamed.map(|(_, origin)| origin.name.to_lowercase()));
-    // A rebuild may join the columns that are reported as halves of one field.
-    let halves =
-        BTreeSet::from_iter(own().filter_map(|(column, origin)| Some([column.id, origin.split_from?])).flatten());
+    let given_up = BTreeSet::from_iter(own().flat_map(|(_, origin)| origin.former.keys()));
     let mut holders = BTreeMap::<_, usize>::new();
     own().flat_map(|(_, origin)| &origin.numbers).for_each(|number| *holders.entry(number).or_default() += 1);
     for (column, origin) in own() {
         collect_disputed(members(&column.kind), &paths(parents, column, origin), origins, names);
         let has_namesake = disputed.contains(&origin.name.to_lowercase());
-        let is_apart = |number: &(&String, &u32)| (has_namesake || holders[number] > 1) && !halves.contains(&column.id);
-        for (message, number) in origin.numbers.iter().filter(is_apart) {
-            for key in parents.iter().map(|parent| numbered_key(&key(parent, column, origin), message, *number)) {
+        let shares_name = has_namesake || !origin.former.is_empty() || given_up.contains(&origin.name);
+        for (message, number) in origin.numbers.iter().filter(|number| shares_name || holders[number] > 1) {
+            for (name, parent) in origin
+                .former
+                .keys()
+                .chain([&origin.name])
+                .flat_map(|name| parents.iter().map(move |parent| (name, parent)))
+            {
+                // A rebuild may rightly miss a rename. A shared column has had none: it has the later names as its former ones.
+                let end = if *name == origin.name || origin.is_shared() { "" } else { FORMER };
+                let key = numbered_key(&key_of(parent, name, column, origin), message, *number) + end;
                 names.entry(key).and_modify(|name| *name = None).or_insert_with(|| Some(column.name.clone()));
             }
         }

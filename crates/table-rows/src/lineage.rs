@@ -92,7 +92,7 @@ pub(crate) fn check_columns(
         return Ok(());
     }
     let mut versions = neighbours(mapping, source, format, schemas)?;
-    let has_breaks = !schemas.breaks(source.schema_id)?.is_empty();
+    let has_breaks = schemas.breaks(source.schema_id)?.iter().any(|(_, is_of_imports)| !is_of_imports);
     compare(mapping, source, &versions, |version| version.rank);
     // A version that was deleted and registered again may have records from its earlier place, which its ID still shows.
     if has_breaks && !versions.is_sorted_by_key(|version| version.id) {
@@ -138,8 +138,7 @@ fn neighbours(
                 let message = message_like(&other.schema, source.tree)?;
                 Some((message, other.schema.tree(message).ok()?))
             });
-            let is_related =
-                |(_, tree): &(usize, Type)| versions.contains(&id) || names(tree).0 == names(source.tree).0;
+            let is_related = |(_, tree): &(usize, Type)| versions.contains(&id) || are_one_type(tree, source.tree);
             let Some((message, tree)) = typed.filter(is_related) else { continue };
             (count, bytes) = (count + 1, bytes + plan_bytes(&tree));
             found.insert(
@@ -168,6 +167,11 @@ fn names(tree: &Type) -> (&str, &[String]) {
         Type::Struct(record) => (&record.name, &record.aliases),
         _ => ("", &[]),
     }
+}
+
+fn are_one_type(one: &Type, other: &Type) -> bool {
+    let ((one, of_one), (other, of_other)) = (names(one), names(other));
+    one == other || of_one.iter().any(|alias| alias == other) || of_other.iter().any(|alias| alias == one)
 }
 
 /// Names a whole value, so that each type of event has a line. A consumer finds a record by its name without the namespace.

@@ -60,9 +60,9 @@ pub trait Schemas {
     /// Returns those of the versions that are not deleted. The registry has compared each with the one before it.
     fn live_versions(&mut self, id: i32) -> Result<Vec<i32>, Unavailable>;
 
-    /// Returns those of the versions that may not follow the one before them: a version in between is gone, also of an import, or
-    /// they were deleted and have been registered again.
-    fn breaks(&mut self, id: i32) -> Result<Vec<i32>, Unavailable>;
+    /// Returns those of the versions that may not follow the one before them: a version in between is gone, or one of the two was
+    /// deleted and registered again. With true, that holds only for their imports.
+    fn breaks(&mut self, id: i32) -> Result<Vec<(i32, bool)>, Unavailable>;
 
     /// Tells whose subjects have a schema. An unknown one has no topic.
     fn owner(&mut self, id: SchemaId) -> Result<SchemaOwner, Unavailable>;

@@ -36,8 +36,11 @@ pub(crate) fn evolve_version(
     let mapping = &with_ranks(mapping, &versions, source.schema_id);
     let ranks = schemas.live_versions(source.schema_id)?.into_iter().map(|id| mapping.rank(id)).collect();
     let breaks = if format == Format::Protobuf { schemas.breaks(source.schema_id)? } else { Vec::new() };
-    let breaks = breaks.into_iter().map(|id| mapping.rank(id)).collect();
-    let (mut compared, schema_id) = (Compared { ranks, breaks, ..Compared::default() }, mapping.rank(source.schema_id));
+    let own = if breaks.is_empty() { None } else { schemas.by_id(SchemaId::Id(source.schema_id))? };
+    let breaks = breaks.into_iter().map(|(id, is_of_imports)| (mapping.rank(id), is_of_imports)).collect();
+    let schema = own.map(|own| own.schema);
+    let (mut compared, schema_id) =
+        (Compared { ranks, breaks, schema, ..Compared::default() }, mapping.rank(source.schema_id));
     let mut direct = evolve(mapping, &Source { schema_id, compared: Some(&compared), ..*source });
     if direct.as_ref().is_ok_and(|(evolved, _)| is_known(mapping, evolved)) {
         return Ok(direct);

@@ -151,7 +151,7 @@ impl Schemas for Registry {
         self.schemas.live_versions(id).map_err(|cause| self.fail(&cause))
     }
 
-    fn breaks(&mut self, id: i32) -> Result<Vec<i32>, Unavailable> {
+    fn breaks(&mut self, id: i32) -> Result<Vec<(i32, bool)>, Unavailable> {
         self.schemas.breaks(id).map_err(|cause| self.fail(&cause))
     }
 

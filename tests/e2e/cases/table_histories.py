@@ -90,3 +90,30 @@ def nor_across_a_skipped_version_of_an_import(cx):
     found = write(cx, topic, [framed(first, b"\0\x0a\3\x12\1s"), framed(last, b"\0\x0a\3\x12\1n")])
     assert_apart(row["person"] for row in rows(cx, topic))
     assert "may lie in two columns" in found["reason"], found
+
+
+@breadth
+@case(**OWN)
+def nor_across_a_rollback(cx):
+    topic = cx.topic(1, APPEND)
+    subject = f"{topic}-value"
+    first, second = (register(cx, subject, person(fields)) for fields in ("", REUSED[0]))
+    write(cx, topic, [framed(first, b"\0\x0a\1i"), framed(second, b"\0\x12\1s")])
+    Registry(cx.broker)("DELETE", f"/subjects/{subject}/versions/1")
+    register(cx, subject, person(""))
+    send(cx, topic, [(None, framed(register(cx, subject, person(REUSED[2])), b"\0\x12\1n"))])
+    until(cx.broker, topic, rows=3, behind_offsets=0)
+    assert_apart(rows(cx, topic)[1:])
+
+
+@breadth
+@case(**OWN)
+def a_skipped_version_of_an_import_hides_no_rename_of_the_schema_itself(cx):
+    topic, ids = cx.topic(1, APPEND), []
+    for fields in REUSED:
+        register(cx, "person", person(fields))
+    for name, number in ("mail", 1), ("email", 3):
+        references = [{"name": "person.proto", "subject": "person", "version": number}]
+        ids.append(register(cx, f"{topic}-value", f'import "person.proto"; message User {{ string {name} = 1; }}', references=references))
+    found = write(cx, topic, [framed(schema_id, b"\0\x0a\1m") for schema_id in ids])
+    equal(([row["email"] for row in rows(cx, topic)], found["reason"]), (["m", "m"], None))

@@ -173,6 +173,11 @@ impl Protobuf {
         self.layout().messages.iter().position(|message| message.descriptor.full_name() == name)
     }
 
+    pub(crate) fn declares(&self, name: &str) -> bool {
+        let file = &self.compiled.file;
+        file.parent_pool().get_message_by_name(name).is_some_and(|message| message.parent_file() == *file)
+    }
+
     pub(crate) fn tree(&self, message: usize) -> Result<Type, RecordError> {
         tree::of(self.layout(), message)
     }

@@ -54,8 +54,8 @@ impl Schemas for Registry {
         Ok(self.schemas.iter().map(|schema| schema.id).filter(|id| !self.uncompared.contains(id)).collect())
     }
 
-    fn breaks(&mut self, _: i32) -> Result<Vec<i32>, Unavailable> {
-        Ok(self.breaks.clone())
+    fn breaks(&mut self, _: i32) -> Result<Vec<(i32, bool)>, Unavailable> {
+        Ok(self.breaks.iter().map(|id| (*id, false)).collect())
     }
 
     fn by_id(&mut self, id: SchemaId) -> Result<Option<Registered>, Unavailable> {

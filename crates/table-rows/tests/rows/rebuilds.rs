@@ -92,3 +92,23 @@ fn a_schema_that_is_registered_again_keeps_its_place_in_a_rebuild_and_is_reporte
         assert!(new.writer.mapping().mixed_columns() > 0, "{order:?}");
     }
 }
+
+#[test]
+fn a_rebuild_leaves_a_renamed_field_its_name_or_reports_that_it_cannot() {
+    let sent = [(1, json!({"sum": 1})), (2, json!({"amount": 2})), (3, json!({"sum": 3}))];
+    for (first, second, is_kept) in
+        [([0, 1, 2], [0, 2, 1], true), ([0, 1, 2], [2, 0, 1], true), ([0, 2, 1], [0, 1, 2], false)]
+    {
+        let mut table =
+            protobuf(&["Order { int32 sum = 1; }", "Order { int32 amount = 1; }", "Refund { int32 sum = 1; }"]);
+        table.registry.is_one_subject = true;
+        let before = read(&mut table, &sent, &first);
+        rebuild(&mut table);
+        let after = read(&mut table, &sent, &second);
+        assert_eq!(
+            (after == before, reports(&table) == 0),
+            (is_kept, is_kept),
+            "{first:?} {second:?}: {before:?}, {after:?}"
+        );
+    }
+}
