@@ -8,9 +8,9 @@
 //!
 //! - `batch`, `disk`, `large_copy`, `mutation`
 //! - `chunk`, `committed`, `damage`, `disk_probe`, `errors`, `identity`, `mark`, `records`, `run_files`, `snapshot`, `torn`, `vote`, `write_back`
-//! - `copies`, `gather`, `wal`
+//! - `gather`, `wal`
 //! - `checkpoint`, `options`
-//! - `partition`, `wal_directory`
+//! - `copies`, `partition`, `wal_directory`
 //! - `storage`
 //! - `directories`, `guard`
 

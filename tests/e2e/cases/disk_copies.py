@@ -61,8 +61,6 @@ def an_old_copy_mends_damage_that_nobody_has_read(cx):
     node.start()
     eventually(lambda: VALUES[2] in new.read_bytes(), "the old copy mends the new one", timeout_s=60)
     equal(values(cx, topic), VALUES)
-    equal(node.stop(), 0)
-    node.start()
     eventually(lambda: not segments(second), "the old copy goes", timeout_s=90)
 
 
@@ -76,6 +74,21 @@ def an_old_copy_stays_with_the_records_that_the_new_one_has_given_up(cx):
     node.start()
     eventually(lambda: str(old.parent) in tiering.problem(node, "OLD_COPIES_KEPT"), "the status names the old copy")
     equal(node.stop(), 0)
+    assert VALUES[2] in old.read_bytes()
+
+
+@breadth
+@case(**OWN)
+def an_old_copy_stays_if_both_have_other_damage_in_one_segment(cx):
+    node, _, new, second = with_old_copy(cx)
+    [old] = segments(second)
+    old.write_bytes(old.read_bytes().replace(b"b" * 800_000, b"B" * 800_000))
+    new.write_bytes(new.read_bytes().replace(b"b" * 800_000, b"B" * 800_000))
+    node.start()
+    eventually(lambda: "no other replica has them" in node.log_path.read_text(), "the node has tried the old copy", timeout_s=60)
+    equal(node.stop(), 0)
+    node.start()
+    eventually(lambda: str(old.parent) in tiering.problem(node, "OLD_COPIES_KEPT"), "the status names the old copy")
     assert VALUES[2] in old.read_bytes()
 
 

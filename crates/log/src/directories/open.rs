@@ -16,6 +16,7 @@ use crate::disk::{Disk, create_durably, sync_ancestors};
 use crate::identity::Identity;
 use crate::options::StorageOptions;
 use crate::storage::Storage;
+use crate::wal::recover::AcceptedLoss;
 use crate::wal_directory::is_locked;
 
 /// With this file in a directory, an operator lets the node use it although it is empty, or does not fit the ledger.
@@ -106,13 +107,10 @@ impl Directories {
             for store in behind {
                 set_back::mark(first.disk(), &root, store, set_back::Cause::Accepted).map_err(failed)?;
             }
+            let first_lsn = first.durable_lsn();
+            note_lost_end(&first, &ledger, &judged)?;
             let mut labels =
                 Vec::from_iter(judged.iter_mut().filter_map(|(_, found)| Some(&mut found.as_mut().ok()?.1)));
-            let first_lsn = first.durable_lsn();
-            if labels.iter().any(|label| ledger.has_lost_end(label, first_lsn)) {
-                crate::torn::mark(first.disk(), &root).map_err(failed)?;
-                set_back::mark(first.disk(), &root, FIRST_STORE_ID, set_back::Cause::LostEnd).map_err(failed)?;
-            }
             let start = u128::from_be_bytes(new_id()) as StartId;
             let stamp = ledger.claim(start, &Vec::from_iter(labels.iter().map(|label| **label)));
             for label in &mut labels {
@@ -238,6 +236,27 @@ impl Opening<'_> {
         }
         Ok((judged, behind))
     }
+}
+
+/// Marks the loss if a label shows that `data_dir` has had more entries. A node that may accept no loss by itself fails instead.
+fn note_lost_end(
+    first: &Storage,
+    ledger: &Ledger,
+    judged: &Progress<(Candidate, Label)>,
+) -> Result<(), DirectoryError> {
+    let (disk, root) = (first.disk(), first.directory());
+    let failed = |source| DirectoryError::Ledger { path: root.to_owned(), source };
+    let mut stores = judged.iter().filter_map(|(path, found)| Some((path, found.as_ref().ok()?)));
+    let Some((path, (found, _))) = stores.find(|(_, (_, label))| ledger.has_lost_end(label, first.durable_lsn()))
+    else {
+        return Ok(());
+    };
+    let may_accept = found.is_accepted || found.options.accepted_loss != AcceptedLoss::Nothing;
+    if !may_accept && !set_back::is_first_marked(disk, root).map_err(failed)? {
+        return Err(DirectoryError::Unusable { path: path.clone(), reason: Rejection::Newer.to_string() });
+    }
+    crate::torn::mark(disk, root).map_err(failed)?;
+    set_back::mark(disk, root, FIRST_STORE_ID, set_back::Cause::LostEnd).map_err(failed)
 }
 
 /// Fails if `root` is a copy of a `data_dir` that still exists, and one of the `judged` stores is no copy.

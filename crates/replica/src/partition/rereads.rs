@@ -24,6 +24,19 @@ impl Rereads {
         self.0.lock().entry(id).or_insert(Progress::Wanted);
     }
 
+    pub(crate) fn was_asked(&self, id: LogId) -> bool {
+        self.0.lock().contains_key(&id)
+    }
+
+    /// Has the node decide again, after a repair. Returns whether that is due.
+    pub(crate) fn remind(&self, id: LogId) -> bool {
+        let mut all = self.0.lock();
+        all.get_mut(&id)
+            .filter(|progress| **progress == Progress::Decided)
+            .map(|progress| *progress = Progress::Read)
+            .is_some()
+    }
+
     pub(crate) fn is_wanted(&self, id: LogId) -> bool {
         self.0.lock().get(&id) == Some(&Progress::Wanted)
     }

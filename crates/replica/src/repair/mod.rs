@@ -225,7 +225,12 @@ impl Repair {
             attempt.next = Instant::now() + pause;
             continues |= matches!(outcome, Outcome::Continues);
             match outcome {
-                Outcome::Mended => handles.storage.forget_damaged(segment.log, segment.base),
+                Outcome::Mended => {
+                    handles.storage.forget_damaged(segment.log, segment.base);
+                    if !handles.storage.log(segment.log).is_some_and(|log| log.has_damage()) && handles.partitions.rereads.remind(segment.log) {
+                        handles.partitions.old_copies.has_checked.notify_one();
+                    }
+                }
                 Outcome::Lost | Outcome::Diverged => handles.storage.set_lost(segment.log, segment.base, true),
                 Outcome::Unreplicated | Outcome::GivenUp | Outcome::Later | Outcome::Continues => handles.storage.set_lost(segment.log, segment.base, false),
             }

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use chronik_log::batch::batches;
 use chronik_log::{PartitionLog, ReadRequest};
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{BrokerId, Offset};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::debug;
 
@@ -31,7 +33,7 @@ impl Source {
     pub(super) async fn fetch(&self, handles: &RepairHandles, log: &PartitionLog, offset: Offset) -> Answer {
         match self {
             Source::Replica(route) => peer::fetch(handles, route, log.id(), offset).await.unwrap_or(Answer::Later),
-            Source::OldCopy => read_old_copy(handles, log, offset).map_or(Answer::None, Answer::Records),
+            Source::OldCopy => read_old_copy(handles, log, offset).await.map_or(Answer::None, Answer::Records),
             Source::Store => read_tiered(handles, log, offset).await,
         }
     }
@@ -57,21 +59,45 @@ pub(super) async fn ask_replica(
     None
 }
 
-/// Reads the copy that a move or a rebuild has left on another disk. Below a compaction, it could bring deleted keys back.
-fn read_old_copy(handles: &RepairHandles, log: &PartitionLog, offset: Offset) -> Option<Records> {
-    let (id, image) = (log.id(), handles.metadata.image());
-    let partition = image.partition(id.topic, id.partition)?;
-    let is_unchanged = |log: &PartitionLog| {
-        [log.compacted_end_offset(), log.purged_offset()].into_iter().all(|end| end.is_ok_and(|end| end <= offset))
-    };
-    handles.stores.online().filter(|store| store.index != handles.store).find_map(|store| {
-        let old = store.storage.log(id).filter(|old| is_unchanged(old) && is_unchanged(log))?;
-        let present = held_copy(handles.stores.at(handles.store), id, partition);
-        let end_offset = held_copy(store, id, partition).shared_end(&present, offset)?;
+/// Reads the copy that a move or a rebuild has left on another disk, for the present one.
+async fn read_old_copy(handles: &RepairHandles, log: &PartitionLog, offset: Offset) -> Option<Records> {
+    let (id, image, stores) = (log.id(), handles.metadata.image(), &handles.stores);
+    let is_present = stores.directories.keeps(handles.store, id) && is_uncompacted(log, offset);
+    let partition = image.partition(id.topic, id.partition).filter(|_| is_present)?;
+    let present = held_copy(stores.at(handles.store), id, partition);
+    for store in stores.online().filter(|store| store.index != handles.store && !store.hangs()) {
+        let Some((old, end_offset)) =
+            store.storage.log(id).zip(held_copy(store, id, partition).shared_end(&present, offset))
+        else {
+            continue;
+        };
+        let (sender, receiver) = oneshot::channel();
         let request = ReadRequest { offset, max_bytes: READ_BYTES, end_offset, at_least_one: true, now_ms: now_ms() };
-        let bytes = old.read(request).ok()?.to_vec().ok().filter(|bytes| !bytes.is_empty())?;
-        Some(Records { bytes: Bytes::from(bytes), high_watermark: log.high_watermark() })
-    })
+        // No stop waits for this thread, because that disk may hang.
+        std::thread::Builder::new()
+            .name("old-copy".to_owned())
+            .spawn(move || sender.send(read_unchanged(&old, request)))
+            .ok()?;
+        tokio::select! {
+            () = store.until_offline() => {}
+            read = receiver => if let Ok(Some(bytes)) = read {
+                return Some(Records { bytes, high_watermark: log.high_watermark() });
+            }
+        }
+    }
+    None
+}
+
+/// Returns the batches before the first that a compaction or a repair has changed. That one would replace intact records.
+fn read_unchanged(old: &PartitionLog, request: ReadRequest) -> Option<Bytes> {
+    let bytes = Bytes::from(old.read(request).ok().filter(|_| is_uncompacted(old, request.offset))?.to_vec().ok()?);
+    let unchanged = batches(&bytes).map_while(Result::ok).take_while(|batch| !batch.is_compacted());
+    Some(bytes.slice(..unchanged.map(|batch| batch.bytes().len()).sum::<usize>())).filter(|bytes| !bytes.is_empty())
+}
+
+/// Below a compaction, the records of an old copy could bring deleted keys back.
+fn is_uncompacted(log: &PartitionLog, offset: Offset) -> bool {
+    [log.compacted_end_offset(), log.purged_offset()].into_iter().all(|end| end.is_ok_and(|end| end <= offset))
 }
 
 async fn read_tiered(handles: &RepairHandles, log: &PartitionLog, offset: Offset) -> Answer {

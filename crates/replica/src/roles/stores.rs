@@ -129,7 +129,10 @@ impl ReplicaManager {
     /// See [`chronik_state::stores::HeldCopy::may_exceed`]. It also holds for a replica out of sync, because the other nodes may be lost next.
     fn needs_old_copy(&self, old: &Store, id: LogId, partition: &Partition) -> bool {
         let present = self.store_of(id).map(|store| held_copy(store, id, partition));
-        let is_needed = held_copy(old, id, partition).may_exceed(present.as_ref());
+        let mut held = held_copy(old, id, partition);
+        // Only right after a move is damage in one segment of both the same damage.
+        held.damaged.retain(|_| !self.partitions.rereads.was_asked(id));
+        let is_needed = held.may_exceed(present.as_ref());
         if is_needed {
             old.needed_copies.lock().insert(id);
         } else if !self.partitions.old_copies.contains((old.index, id)) {
