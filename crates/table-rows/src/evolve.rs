@@ -225,7 +225,6 @@ impl Evolver<'_> {
         }
         if !unnamed.is_empty() && !is_branch {
             self.note_case_twins(columns);
-            unnamed.extend(self.before.free_suffixed_names(&self.parent, columns, &self.origins));
         }
         let mut names = Names::of(columns, depth == 1);
         unnamed.sort_by_key(|id| (self.before.is_new_property(&self.origins[id]), needs_other_name(&self.origins[id])));
@@ -236,6 +235,9 @@ impl Evolver<'_> {
                 former.unwrap_or_else(|| wanted_name(&columns[index], is_branch, columns.iter(), &self.origins));
             columns[index].name = names.take(&wanted);
             self.note_taken_name(columns, id);
+        }
+        for (id, other) in self.before.regrouped(&self.parent, columns, &self.origins) {
+            self.origins.entry(id).and_modify(|origin| _ = origin.split_from.get_or_insert(other));
         }
         Ok(steps)
     }

@@ -79,23 +79,38 @@ impl Mapping {
         })
     }
 
-    /// Clears the names of the Protobuf columns that have a suffix because a field had their inherited name until its rename.
-    /// Returns their IDs.
-    pub(crate) fn free_suffixed_names(&self, parent: &str, columns: &mut [Column], origins: &Origins) -> Vec<i32> {
-        let waits = |column: &Column| {
-            let inherited =
-                numbered_keys(parent, column, origins.get(&column.id)?).find_map(|key| self.inherited.get(&key))?;
-            (column.name == format!("{inherited}_2") && columns.iter().all(|other| other.name != *inherited))
-                .then_some(column.id)
-        };
-        let ids = Vec::from_iter(columns.iter().filter_map(waits));
-        columns.iter_mut().filter(|column| ids.contains(&column.id)).for_each(|column| column.name.clear());
-        ids
+    /// Returns pairs of columns whose Protobuf fields had one column in the replaced table, as two messages with one name for them.
+    /// A column whose fields had two is in a pair with itself, and one that has lost its name with the column that has it now.
+    pub(crate) fn regrouped(&self, parent: &str, columns: &[Column], origins: &Origins) -> Vec<(i32, i32)> {
+        let (mut holders, mut pairs) = (BTreeMap::new(), Vec::new());
+        for column in columns.iter().filter(|_| !self.inherited.is_empty()) {
+            let Some(origin) = origins.get(&column.id) else { continue };
+            let mut earlier = BTreeSet::new();
+            for name in origin.former.keys().chain([&origin.name]) {
+                let key = key_of(parent, name, column, origin);
+                let of_number =
+                    |(message, number): (&String, &u32)| self.inherited.get(&numbered_key(&key, message, *number));
+                earlier.extend(origin.numbers.iter().filter_map(of_number));
+            }
+            let has_its_name = |other: &&Column| other.id != column.id && earlier.contains(&other.name);
+            pairs.extend(
+                columns
+                    .iter()
+                    .filter(|_| !earlier.contains(&column.name))
+                    .find(has_its_name)
+                    .map(|other| (column.id, other.id)),
+            );
+            pairs.extend((earlier.len() > 1).then_some((column.id, column.id)));
+            let others = earlier.into_iter().map(|name| *holders.entry(name).or_insert(column.id));
+            pairs.extend(others.filter(|other| *other != column.id).map(|other| (column.id, other)));
+        }
+        pairs
     }
 
-    /// Forgets the renames of the replaced tables, so that none counts as missed.
+    /// Forgets the renames of the replaced tables, so that none counts as missed, and the columns that they gave Protobuf fields.
     pub fn forget_inherited_renames(&mut self) {
         self.inherited_renames.clear();
+        self.inherited.retain(|key, _| !is_numbered(key));
     }
 }
 
@@ -108,9 +123,14 @@ fn key_of(parent: &str, name: &str, column: &Column, origin: &Origin) -> String 
     format!("{parent}/{name} {}{}", family(&column.kind), if origin.is_json { " json" } else { "" })
 }
 
-/// Returns the further key of a Protobuf field that was renamed, or whose name or number another column has had.
+/// Returns the further key of a Protobuf field that was renamed, or whose name or number another field may have.
 fn numbered_key(key: &str, message: &str, number: u32) -> String {
     format!("{key} {message} {number}")
+}
+
+/// No type ends in a number by itself.
+fn is_numbered(key: &str) -> bool {
+    key.trim_end_matches(FORMER).rsplit(' ').next().is_some_and(|last| last.parse::<u32>().is_ok())
 }
 
 fn numbered_keys(parent: &str, column: &Column, origin: &Origin) -> impl Iterator<Item = String> {
@@ -146,23 +166,26 @@ fn collect_disputed(
     let renamed = own().filter(|(column, origin)| column.name != origin.name);
     let disputed = BTreeSet::from_iter(renamed.map(|(_, origin)| origin.name.to_lowercase()));
     let given_up = BTreeSet::from_iter(own().flat_map(|(_, origin)| origin.former.keys()));
-    let mut holders = BTreeMap::<_, usize>::new();
+    let taken = BTreeSet::from_iter(columns.iter().map(|column| &column.name));
+    let has_several_messages = BTreeSet::from_iter(own().flat_map(|(_, origin)| origin.numbers.keys())).len() > 1;
+    let (mut holders, mut by_former_name) = (BTreeMap::<_, usize>::new(), Vec::new());
     own().flat_map(|(_, origin)| &origin.numbers).for_each(|number| *holders.entry(number).or_default() += 1);
     for (column, origin) in own() {
         collect_disputed(members(&column.kind), &paths(parents, column, origin), origins, names);
         let has_namesake = disputed.contains(&origin.name.to_lowercase());
-        let shares_name = has_namesake || !origin.former.is_empty() || given_up.contains(&origin.name);
+        let shares_name =
+            has_namesake || has_several_messages || !origin.former.is_empty() || given_up.contains(&origin.name);
         for (message, number) in origin.numbers.iter().filter(|number| shares_name || holders[number] > 1) {
-            for (name, parent) in origin
-                .former
-                .keys()
-                .chain([&origin.name])
-                .flat_map(|name| parents.iter().map(move |parent| (name, parent)))
-            {
-                // A rebuild may rightly miss a rename. A shared column has had none: it has the later names as its former ones.
-                let end = if *name == origin.name || origin.is_shared() { "" } else { FORMER };
-                let key = numbered_key(&key_of(parent, name, column, origin), message, *number) + end;
-                names.entry(key).and_modify(|name| *name = None).or_insert_with(|| Some(column.name.clone()));
+            for parent in parents {
+                let key = |name| numbered_key(&key_of(parent, name, column, origin), message, *number);
+                names
+                    .entry(key(&origin.name))
+                    .and_modify(|name| *name = None)
+                    .or_insert_with(|| Some(column.name.clone()));
+                // A rebuild may rightly miss a rename, but must not take the name of another column. A shared column has had no
+                // rename: it has the later names as its former ones.
+                let end = |name| if origin.is_shared() || taken.contains(name) { "" } else { FORMER };
+                by_former_name.extend(origin.former.keys().map(|name| (key(name) + end(name), &column.name)));
             }
         }
         if has_namesake {
@@ -173,6 +196,10 @@ fn collect_disputed(
                 names.entry(key).and_modify(|name| *name = None).or_insert_with(|| Some(column.name.clone()));
             }
         }
+    }
+    // The former name of a shared column may be that of another of its messages, so a present name comes first.
+    for (key, name) in by_former_name {
+        names.entry(key).or_insert_with(|| Some(name.clone()));
     }
 }
 

@@ -245,7 +245,8 @@ def a_protobuf_name_that_may_have_passed_to_a_new_field_is_a_problem(cx):
         send(cx, topic, [(None, framed(schema_id, b"\0\x08\x03"))])
         found = until(cx.broker, topic, rows=rows, state="running")
     assert "Protobuf name has had two numbers" in found["reason"], found
-    equal(wait_for_problem(cx, "INCOMPLETE_TABLES")["examples"], [f"{topic} has a column that may mix two fields"])
+    flaws = f"{topic} has a column that may mix two fields, and two columns for one field"
+    equal(wait_for_problem(cx, "INCOMPLETE_TABLES")["examples"], [flaws])
     resume(cx.broker, topic)
     commands.run(cx, "cluster", "status")
 

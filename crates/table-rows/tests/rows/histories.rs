@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_schema::Format;
+use chronik_table_rows::RowWriter;
 use fastrand::Rng;
 use serde_json::{Map, Value, json};
 
@@ -136,6 +137,19 @@ fn each_value_is_in_a_column_of_its_own_field() {
     }
 }
 
+/// Returns the identities in each column, by its path.
+fn fields_by_column(rows: &[Value]) -> BTreeMap<String, BTreeSet<u64>> {
+    let (mut found, mut cells) =
+        (BTreeMap::<_, BTreeSet<_>>::new(), Vec::from_iter(rows.iter().map(|row| (String::new(), row))));
+    while let Some((path, cell)) = cells.pop() {
+        cells.extend(cell.as_object().into_iter().flatten().map(|(name, inner)| (format!("{path}/{name}"), inner)));
+        if let Some(identity) = cell.as_u64() {
+            found.entry(path).or_default().insert(identity);
+        }
+    }
+    found
+}
+
 fn check(form: Form, seed: u64) {
     let (random, mut table) = (&mut Rng::with_seed(seed), Table::new(APPEND));
     let history = History::random(form, random);
@@ -178,6 +192,14 @@ fn check(form: Form, seed: u64) {
     if form != Form::Messages {
         assert!(columns_of_field.values().all(|columns| columns.len() == 1), "a field is split. {}", context());
     }
+    let sent = order.iter().rev().map(|(version, event)| (ids[*version], history.record(*version, *event)));
+    let mut rebuilt = Table { registry: table.registry.clone(), ..Table::new(APPEND) };
+    rebuilt.writer = RowWriter::new(table.writer.mapping().successor(), APPEND);
+    sent.for_each(|(id, record)| _ = rebuilt.send(id, record));
+    let (before, after) = (fields_by_column(&rows), fields_by_column(&values(&rebuilt.merged())));
+    let reports = rebuilt.writer.mapping().split_columns() + rebuilt.writer.mapping().mixed_columns();
+    let changed = before.iter().find(|(column, fields)| after.get(*column).is_some_and(|now| now != *fields));
+    assert!(changed.is_none() || reports > 0, "a rebuild changes {changed:?}: {after:?}. {}", context());
     // A consumer may take a name that returns for the earlier field. Against their order, records put a reused number in doubt.
     let names = history.names.concat();
     if BTreeSet::from_iter(&names).len() == names.len() && (history.format() == Format::Avro || order.is_sorted()) {

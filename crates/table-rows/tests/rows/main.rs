@@ -27,7 +27,7 @@ use serde_json::{Value, json};
 const APPEND: Options =
     Options { file_bytes: 64 << 20, is_upsert: false, unwraps_debezium: false, arranges_columns: false };
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Registry {
     schemas: Vec<Registered>,
     is_down: bool,

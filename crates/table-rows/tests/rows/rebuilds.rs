@@ -112,3 +112,14 @@ fn a_rebuild_leaves_a_renamed_field_its_name_or_reports_that_it_cannot() {
         );
     }
 }
+
+#[test]
+fn a_rebuild_that_is_to_undo_a_false_rename_inherits_none_of_its_names() {
+    let sent = [(1, json!({"email": 1})), (2, json!({"nick": 2})), (3, json!({"email": 3}))];
+    let mut table = protobuf(&["M { int32 email = 1; }", "M { int32 nick = 1; }", "N { int32 email = 1; }"]);
+    assert_eq!(read(&mut table, &sent, &[0, 1, 2])[0], json!({"nick": 1}));
+    let mut next = table.writer.mapping().successor();
+    next.forget_inherited_renames();
+    (table.writer, table.files, table.registry.uncompared) = (RowWriter::new(next, APPEND), Vec::new(), vec![1]);
+    assert_eq!(read(&mut table, &sent, &[0, 1, 2]), sent.map(|(_, row)| row));
+}
