@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use chronik_state::ids::{BrokerId, LogId};
+use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use chronik_state::metadata::{Image, Partition};
 use chronik_state::stores::{FIRST_STORE_ID, KnownStore, Label, Ledger, OnlineStore, Stamp, StartId, Step, StoreId};
 use parking_lot::Mutex;
@@ -34,6 +34,9 @@ const LABEL: &str = "label";
 const LEDGER: &str = "ledger";
 /// The ledger has room to grow on a full disk.
 const LEDGER_STEP_BYTES: usize = 16 << 10;
+
+/// The epoch of a log's last record, and its end offset.
+type LogEnd = (Option<LeaderEpoch>, Offset);
 
 /// An error that keeps a node from running with its directories.
 #[derive(Debug, Error)]
@@ -204,6 +207,17 @@ impl Directories {
         online: &[OnlineStore],
         is_open: &dyn Fn(LogId) -> bool,
     ) -> bool {
+        let copies = self.copies(online);
+        let mut has_changed = false;
+        for (log, copies) in copies.iter().filter(|(log, _)| !is_open(**log)) {
+            let held = image.partition(log.topic, log.partition).filter(|held| held.replicas.contains(&own));
+            has_changed |= held.is_some_and(|partition| ledger.adopt(*log, partition, own, copies));
+        }
+        has_changed
+    }
+
+    /// Returns the stores that have each log, with its last epoch and its end.
+    fn copies(&self, online: &[OnlineStore]) -> BTreeMap<LogId, Vec<(StoreId, LogEnd)>> {
         let mut copies = BTreeMap::<_, Vec<_>>::new();
         for store in online {
             let storage = &self.open[usize::from(store.index)].storage;
@@ -212,12 +226,21 @@ impl Directories {
                 copies.entry(log.id()).or_default().push((store.id, (log.epoch_at(end - 1), end)));
             }
         }
-        let mut has_changed = false;
-        for (log, copies) in copies.iter().filter(|(log, _)| !is_open(**log)) {
-            let held = image.partition(log.topic, log.partition).filter(|held| held.replicas.contains(&own));
-            has_changed |= held.is_some_and(|partition| ledger.adopt(*log, partition, own, copies));
-        }
-        has_changed
+        copies
+    }
+
+    /// See [`Ledger::adopt_latest`]. The choice is durable when this returns.
+    pub fn adopt_latest(&self) -> Result<(), DirectoryError> {
+        let online = self.online(|_| false);
+        let (open, copies) = (Vec::from_iter(online.iter().map(|store| store.id)), self.copies(&online));
+        self.change(|ledger| {
+            copies.iter().filter(|(log, copies)| ledger.adopt_latest(**log, &open, copies)).count() > 0
+        })
+    }
+
+    /// Returns the highest leader epoch of a log in any open store.
+    pub fn last_epoch(&self, log: LogId) -> Option<LeaderEpoch> {
+        self.open.iter().filter_map(|directory| directory.storage.log(log)?.last_epoch()).max()
     }
 
     /// Returns whether the log of an assigned replica belongs into the store with this index.

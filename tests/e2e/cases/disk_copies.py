@@ -12,6 +12,7 @@ from harness.records import produce_all
 from harness.registry import breadth, case
 from harness.starts import assert_refused
 from harness.status import wait_for_problem
+from harness.store import Directory
 
 OWN = {"fresh": True, "only_chronik": True, "timeout_s": 200}
 # A read verifies a megabyte at a time.
@@ -138,3 +139,71 @@ def after_a_crash_it_is_reported(cx):
     else:
         node.start()
         wait_for_problem(cx, "RECORDS_LOST")
+
+
+def with_older_data_dir(cx, later):
+    """Returns a node with the records `a` and `b`, whose `data_dir` is from between them and from before `later`."""
+    node = cx.new_broker("node")
+    second, third = give(node, "second", "third")
+    cx.use(node.start())
+    commands.run(cx, "setting", "set", f"cordoned.log.dirs={third}", "--broker", 1)
+    topic = cx.topic()
+    produce_all(cx.producer(), topic, [(None, b"a")])
+    commands.run(cx, "setting", "unset", "cordoned.log.dirs", "--broker", 1)
+    equal(node.stop(), 0)
+    snapshot = shutil.copytree(node.data_dir, cx.directory / "snapshot")
+    later(node.start(), topic, second, third)
+    produce_all(cx.producer(), topic, [(None, b"b")])
+    equal(node.stop(), 0)
+    shutil.rmtree(node.data_dir)
+    snapshot.rename(node.data_dir)
+    for directory in second, third:
+        (directory / "accept-disk").touch()
+    return node.start(), topic
+
+
+def goes_on_with_all_records(cx, node, topic):
+    produce_all(cx.producer(), topic, [(None, b"c")])
+    equal(node.stop(), 0)
+    commands.run(cx, "repair", "-d", node.data_dir, bootstrap=False)
+    node.start()
+    equal(values(cx, topic), [b"a", b"b", b"c"])
+
+
+@case(**OWN)
+def the_records_of_later_leader_epochs_outlast_an_older_data_dir(cx):
+    def restart(node, *_):
+        for _ in range(4):
+            equal(node.stop(), 0)
+            node.start()
+
+    goes_on_with_all_records(cx, *with_older_data_dir(cx, restart))
+
+
+@breadth
+@case(**OWN)
+def so_does_a_replica_that_has_moved_since(cx):
+    def move_on(node, topic, second, third):
+        equal(move(node, topic, 0, third), 0)
+        eventually(lambda: not segments(second), "the replica has moved", timeout_s=90)
+
+    goes_on_with_all_records(cx, *with_older_data_dir(cx, move_on))
+
+
+@breadth
+@case(**OWN)
+def the_log_names_the_tiered_offsets_that_an_older_data_dir_lacks(cx):
+    node, store = cx.use(cx.new_broker("node")), Directory(cx)
+    (other,) = give(node, "other")
+    store.attach(node)
+    node.start()
+    topic = tiering.TieredTopic(cx, store)
+    equal(node.stop(), 0)
+    snapshot = shutil.copytree(node.data_dir, cx.directory / "snapshot")
+    node.start()
+    topic.fill(300)
+    equal(node.stop(), 0)
+    shutil.rmtree(node.data_dir)
+    snapshot.rename(node.data_dir)
+    (other / "accept-disk").touch()
+    assert "may have lost the tiered segments with the offsets 0 to " in node.start().log_path.read_text()

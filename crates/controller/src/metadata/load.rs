@@ -26,7 +26,7 @@ use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::Metrics;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
-use chronik_state::ids::LogId;
+use chronik_state::ids::{LeaderEpoch, LogId};
 use chronik_state::metadata::record::{BrokerRecord, Endpoint, Record};
 use chronik_state::metadata::succession::TakenOver;
 use chronik_state::metadata::{
@@ -103,6 +103,8 @@ pub struct MetadataHandles<'a> {
     pub shutdown: &'a Arc<Shutdown>,
     pub metrics: &'a Arc<Metrics>,
     pub maintenance: &'a Arc<MaintenanceWaker>,
+    /// Returns the highest leader epoch that the node's disks have of a partition.
+    pub last_epoch: &'a dyn Fn(LogId) -> Option<LeaderEpoch>,
 }
 
 impl Metadata {
@@ -119,7 +121,7 @@ impl Metadata {
         cluster_id: &str,
         outbox: mpsc::UnboundedSender<Message>,
     ) -> Result<Self, LoadError> {
-        let MetadataHandles { config, settings, storage, shutdown, metrics, maintenance } = handles;
+        let MetadataHandles { config, settings, storage, shutdown, metrics, maintenance, last_epoch } = handles;
         let disk = storage.shared_disk();
         let log = storage.create(LogId::METADATA, log_config())?;
         let own_id = raft_id(directory_id(&identity.directory_id));
@@ -176,6 +178,7 @@ impl Metadata {
             set_back::forget(storage.disk(), &config.data_dir, Cause::LostEnd).map_err(LoadError::SetBack)?;
         } else if alone {
             broker_epoch = lead_alone(&mut raft, config, identity)?;
+            pass_used_epochs(&mut raft, storage, config, last_epoch)?;
             declare_set_back(&mut raft, storage, config, Cause::Accepted)?;
             declare_set_back(&mut raft, storage, config, Cause::LostEnd)?;
         }
@@ -290,6 +293,19 @@ fn lead_alone(raft: &mut MetadataRaft, config: &Config, identity: &Identity) -> 
     settle_alone(raft)?;
     raft.forget_entries();
     Ok(broker_epoch)
+}
+
+/// The metadata of a single node can go back in time, while another disk keeps its records.
+fn pass_used_epochs(raft: &mut MetadataRaft, storage: &Storage, config: &Config, last_epoch: &dyn Fn(LogId) -> Option<LeaderEpoch>) -> Result<(), LoadError> {
+    let has_lost_entries = set_back::is_first_marked(storage.disk(), &config.data_dir).map_err(LoadError::SetBack)?;
+    let controller = raft.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
+    let records = controller.pass_used_epochs(last_epoch, has_lost_entries);
+    if !records.is_empty() {
+        raft.propose(&records, |_| {}).map_err(|error| LoadError::Alone(error.to_string()))?;
+        settle_alone(raft)?;
+        raft.forget_entries();
+    }
+    Ok(())
 }
 
 /// Stores the loss of the records that stores have given up for this cause. The marks stay until the coordinators agree with it.

@@ -56,9 +56,11 @@ impl ControllerLayer {
         let leads_alone = config.cluster.is_none() && !config.follows();
         let lost = if leads_alone { lost_ends::find(&runtime.stores.directories)? } else { None };
         if leads_alone {
+            lost_ends::adopt_moved(&runtime.stores.directories)?;
             lost_partitions::check(&runtime.stores.directories, identity, lost.as_ref())?;
         }
-        let handles = MetadataHandles { config, settings, storage, shutdown, metrics, maintenance };
+        let last_epoch = &|log| runtime.stores.directories.last_epoch(log);
+        let handles = MetadataHandles { config, settings, storage, shutdown, metrics, maintenance, last_epoch };
         let metadata = Metadata::load(handles, identity, &cluster_id, outbox)?;
         if leads_alone {
             lost_ends::recover(&runtime.stores.directories, &metadata.image(), lost.as_ref())?;

@@ -6,13 +6,16 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::cell::{Cell, LazyCell};
 
-use crate::ids::{BrokerId, LogId, Offset};
+use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::metadata::configs::SyncPolicy;
 use crate::metadata::elect::{Edit, Policy};
 use crate::metadata::image::{Partition, Topic};
 use crate::metadata::record::{BrokerRecord, ClusterRecord, Endpoint, FeatureLevelRecord, Record, Room, Unsynced};
 use crate::metadata::{Controller, Decision, MetadataError};
 use crate::rule::{Rule, upheld};
+
+/// The leader epochs of a partition that lost metadata may have had. Each start and each move between disks takes some.
+const LOST_EPOCHS_MAX: LeaderEpoch = 1000;
 
 /// The first command a cluster hears; heard again at each start to make sure that the data is its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -228,6 +231,20 @@ impl Controller {
             partition.is_some_and(|partition| partition.replicas.len() == 1) || !upheld(Rule::LostEndsSpareMoves)
         };
         self.declare_set_back(id, &Vec::from_iter(logs.iter().copied().filter(is_sole)), records);
+    }
+
+    /// Returns the records with which a single node gives out no leader epoch twice: logs, old copies and clients compare
+    /// records by their epochs. `found` is the highest on its disks. If the metadata has lost entries, a disk that is away or a
+    /// client may know of later ones.
+    pub fn pass_used_epochs(&self, found: impl Fn(LogId) -> Option<LeaderEpoch>, has_lost_entries: bool) -> Vec<Record> {
+        let raise = |(log, before): (LogId, &Partition)| {
+            let used = found(log).filter(|epoch| *epoch > before.leader_epoch);
+            let step = if has_lost_entries { LOST_EPOCHS_MAX } else { used.map(|_| 1)? };
+            let leader_epoch = used.unwrap_or(before.leader_epoch).saturating_add(step);
+            let after = Partition { leader_epoch, partition_epoch: before.partition_epoch + 1, ..before.clone() };
+            Some(Record::PartitionChange(before.change_to(&after, log.topic, log.partition)))
+        };
+        self.image.partitions().filter_map(raise).collect()
     }
 
     /// The broker is not heard of any more: it leaves every in-sync set, and others lead, in the same batch.

@@ -54,6 +54,18 @@ impl Ledger {
         chosen.is_some_and(|(id, _)| self.replicas.insert(log, *id) != Some(*id))
     }
 
+    /// Chooses the latest of the `copies` of a replica, after the ledger may have lost a move. It keeps a store that is not `open`.
+    pub fn adopt_latest(
+        &mut self,
+        log: LogId,
+        open: &[StoreId],
+        copies: &[(StoreId, (Option<LeaderEpoch>, Offset))],
+    ) -> bool {
+        let Some(placed) = self.replicas.get_mut(&log).filter(|placed| open.contains(placed)) else { return false };
+        let latest = copies.iter().max_by_key(|(id, end)| (*end, id == placed)).map_or(*placed, |(id, _)| *id);
+        core::mem::replace(placed, latest) != latest
+    }
+
     /// Gives a store to those of `logs` that are new, or may be rebuilt. Returns whether the ledger has to be saved.
     pub fn place(&mut self, image: &Image, own: BrokerId, logs: &[LogId], online: &[OnlineStore]) -> bool {
         let (mut totals, mut of_topics, mut has_changed) = (None, BTreeMap::new(), false);

@@ -175,6 +175,35 @@ fn an_accepted_store_is_set_back_and_beside_a_newer_one_data_dir_too() {
 }
 
 #[test]
+fn a_single_node_gives_out_no_leader_epoch_twice() {
+    let controller = cluster(&[1], 11);
+    let before = controller.image().partition(LOG.topic, LOG.partition).unwrap().leader_epoch;
+    let step = |found: Option<i32>, has_lost_entries| {
+        let mut image = controller.image().clone();
+        let records = controller.pass_used_epochs(|_| found.map(|ahead| before + ahead), has_lost_entries);
+        records.iter().for_each(|record| image.apply(record));
+        image.partition(LOG.topic, LOG.partition).unwrap().leader_epoch - before
+    };
+    assert_eq!([None, Some(0), Some(3)].map(|found| step(found, false)), [0, 0, 4]);
+    assert_eq!([None, Some(-1), Some(3000)].map(|found| step(found, true)), [1000, 1000, 4000]);
+}
+
+#[test]
+fn an_older_ledger_takes_the_latest_copy_unless_its_own_is_away() {
+    let (own, other) = ([1; 16], [2; 16]);
+    let chosen = |open: &[StoreId], copies: &[_]| {
+        let mut ledger = Ledger { replicas: [(LOG, own)].into(), ..Ledger::default() };
+        assert_eq!(ledger.adopt_latest(LOG, open, copies), ledger.replicas[&LOG] != own);
+        ledger.replicas[&LOG]
+    };
+    let moved = (other, (Some(3), 10));
+    assert_eq!(chosen(&[own, other], &[moved]), other);
+    assert_eq!(chosen(&[own, other], &[(own, (Some(2), 20)), moved]), other);
+    assert_eq!(chosen(&[own, other], &[(own, moved.1), moved]), own);
+    assert_eq!(chosen(&[other], &[moved]), own);
+}
+
+#[test]
 fn only_a_sole_replica_that_is_set_back_declares_a_loss() {
     let declared = |replicas: &[i32]| {
         let mut records = Vec::new();
