@@ -234,8 +234,8 @@ impl Evolver<'_> {
             let wanted =
                 former.unwrap_or_else(|| wanted_name(&columns[index], is_branch, columns.iter(), &self.origins));
             columns[index].name = names.take(&wanted);
-            self.note_taken_name(columns, id);
         }
+        self.note_taken_names(columns);
         for (id, other) in self.before.regrouped(&self.parent, columns, &self.origins) {
             self.origins.entry(id).and_modify(|origin| _ = origin.split_from.get_or_insert(other));
         }
@@ -255,13 +255,20 @@ impl Evolver<'_> {
         }
     }
 
-    /// The query for a field gets an earlier one whose column has its name, by a suffix or in the place of a dot.
-    fn note_taken_name(&mut self, columns: &[Column], id: i32) {
-        let name = &self.origins[&id].name;
-        let earlier = columns.iter().filter(|column| column.id != id && column.name == *name);
-        let holder =
-            earlier.map(|column| column.id).find(|other| self.origins.get(other).is_some_and(|it| it.name != *name));
-        self.origins.entry(id).and_modify(|origin| origin.split_from = origin.split_from.or(holder));
+    /// The query for a field gets another whose column has its name, by a suffix or in the place of a dot. A name in another case
+    /// counts if the replaced table has reported it, whichever of the two a rebuild reads first.
+    fn note_taken_names(&mut self, columns: &[Column]) {
+        for column in columns {
+            let own = self.origins.get(&column.id).filter(|own| own.name != column.name && own.split_from.is_none());
+            let Some(name) = own.map(|own| &own.name) else { continue };
+            let was_split = self.before.inherited_splits.contains(&name_hash(name));
+            let has_name = |other: &&Column| {
+                other.name == *name || (was_split && other.name.to_lowercase() == name.to_lowercase())
+            };
+            let is_of_other = |other: &&Column| self.origins.get(&other.id).is_some_and(|origin| origin.name != *name);
+            let holder = columns.iter().filter(has_name).find(is_of_other).map(|other| other.id);
+            self.origins.entry(column.id).and_modify(|origin| origin.split_from = holder);
+        }
     }
 
     /// Engines ignore case, so the query for a new field gets an earlier one that has its name in another case.

@@ -25,7 +25,7 @@ impl Mapping {
         let mut inherited_renames = self.inherited_renames.clone();
         collect_renames(&self.fields, &[String::new()], &self.origins, &mut inherited_renames);
         let properties = self.origins.values().filter(|origin| origin.is_of_json_schema());
-        let splits = properties.clone().filter(|origin| origin.split_from.is_some());
+        let splits = self.origins.values().filter(|origin| origin.split_from.is_some());
         let inherited_splits = splits.map(|origin| name_hash(&origin.name)).collect();
         let inherited_properties = properties.map(|origin| name_hash(&origin.name)).collect();
         let (inherited_paths, mut inherited_typed) = (paths::to_inherit(self), BTreeSet::new());

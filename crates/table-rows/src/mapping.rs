@@ -75,8 +75,10 @@ pub struct Mapping {
     pub(crate) inherited_paths: BTreeSet<u32>,
     /// The hashed [keys](crate::inherited::key) without a type of the JSON properties whose columns in the replaced table had no JSON text.
     pub(crate) inherited_typed: BTreeSet<u32>,
-    /// The hashed names of the JSON properties whose column was a second one in the replaced table.
+    /// The hashed names of the fields whose column was a second one in the replaced table.
     pub(crate) inherited_splits: BTreeSet<u32>,
+    /// The fingerprints of the schemas that the keys of the replaced tables had. The registry may have lost them.
+    pub inherited_key_schemas: BTreeSet<u32>,
     /// The paths of the properties that a row has only in `_raw`, although they have or have had a column.
     pub(crate) raw_paths: BTreeSet<u32>,
     /// The Protobuf numbers within the values of columns.
@@ -129,6 +131,9 @@ pub(crate) struct Origin {
     /// The ID of another column that may have values of the same field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) split_from: Option<i32>,
+    /// JSON without a schema ID fills the column, and an earlier version has given its values another unit, scale or encoding.
+    #[serde(rename = "reinterpreted", skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_reinterpreted: bool,
     /// Set until the table has first caught up with the column. An earlier record may still change its name and place.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) first: Option<FirstUse>,
@@ -170,6 +175,8 @@ struct Property<T> {
     inherited_typed: BTreeSet<u32>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     inherited_splits: BTreeSet<u32>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    inherited_key_schemas: BTreeSet<u32>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     raw_paths: BTreeSet<u32>,
     #[serde(default, skip_serializing_if = "Numbers::is_empty")]
@@ -248,6 +255,7 @@ impl Default for Mapping {
             inherited_paths: BTreeSet::new(),
             inherited_typed: BTreeSet::new(),
             inherited_splits: BTreeSet::new(),
+            inherited_key_schemas: BTreeSet::new(),
             raw_paths: BTreeSet::new(),
             numbers: Numbers::default(),
         }
@@ -289,6 +297,7 @@ impl Mapping {
             inherited_paths: stored.inherited_paths,
             inherited_typed: stored.inherited_typed,
             inherited_splits: stored.inherited_splits,
+            inherited_key_schemas: stored.inherited_key_schemas,
             raw_paths: stored.raw_paths,
             numbers: stored.numbers,
         })
@@ -357,7 +366,12 @@ impl Mapping {
     }
 
     /// Counts the columns that may have the values of two fields: the table has records from before and after a name may have been reused.
+    /// Those whose values may have two units count too.
     pub fn mixed_columns(&self) -> usize {
+        self.origins.values().filter(|origin| origin.is_reinterpreted).count() + self.reused_columns()
+    }
+
+    fn reused_columns(&self) -> usize {
         let ranks = || self.read_schema_ids().map(|id| self.rank(id));
         let Some((lowest, highest)) = ranks().min().zip(ranks().max()) else { return 0 };
         self.origins
@@ -449,6 +463,7 @@ impl Mapping {
             inherited_paths: self.inherited_paths.clone(),
             inherited_typed: self.inherited_typed.clone(),
             inherited_splits: self.inherited_splits.clone(),
+            inherited_key_schemas: self.inherited_key_schemas.clone(),
             raw_paths: self.raw_paths.clone(),
             numbers: self.numbers.clone(),
         })

@@ -1,6 +1,5 @@
 //! Finds the schema of a value, and keeps the plan for each schema.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -18,7 +17,7 @@ use crate::lineage::check_columns;
 use crate::mapping::{Mapping, RAW_FIELD_ID, TEXT_COLUMN, Undeclared, VALUE_COLUMN};
 use crate::paths::Paths;
 use crate::record::{Record, Registered, SchemaOwner, Schemas, Unavailable};
-use crate::retired::{Retired, with_retired};
+use crate::retired::{Doubts, Retired, with_retired};
 use crate::shred::{Counter, Place, Shredder};
 use crate::step::{Step, plan_bytes};
 use crate::versions::evolve_version;
@@ -273,10 +272,10 @@ impl Plans {
         }
         let tree = schema.tree(message);
         let types_envelope = tree.as_ref().is_ok_and(describes_envelope);
-        let mut replaced = BTreeSet::new();
+        let mut doubts = Doubts::default();
         let (has_retired, tree, retired) = match tree {
             Ok(latest) if framed.is_none() && !self.unwraps_debezium && !lookup.skips_retired => {
-                let (tree, retired) = with_retired(latest.clone(), id, &self.mapping, lookup.schemas, &mut replaced)?;
+                let (tree, retired) = with_retired(latest.clone(), id, &self.mapping, lookup.schemas, &mut doubts)?;
                 (tree != latest, Ok(tree), retired)
             }
             other => (false, other, None),
@@ -294,16 +293,19 @@ impl Plans {
             // The dropped properties may be too many for the table.
             Err(_) if has_retired => {
                 let latest = schema.tree(message)?;
-                let (_, dropped) =
-                    with_retired(latest.clone(), id, &Mapping::default(), lookup.schemas, &mut replaced)?;
+                let (_, dropped) = with_retired(latest.clone(), id, &Mapping::default(), lookup.schemas, &mut doubts)?;
                 self.plan(Ok(latest), encoding(dropped, false), lookup)?
             }
             planned => planned,
         };
         // Debezium sends a renamed column as a new one, and the earlier one stays filled here.
+        let Doubts { mut replaced, reinterpreted } = doubts;
         replaced.retain(|_| self.has_database_columns());
         for origin in self.mapping.origins.values_mut().filter(|it| replaced.contains(&it.name)) {
             origin.split_from.get_or_insert(RAW_FIELD_ID);
+        }
+        for origin in self.mapping.origins.values_mut().filter(|it| reinterpreted.contains(&it.name)) {
+            origin.is_reinterpreted = true;
         }
         self.by_schema.insert(key, planned.clone());
         Ok(planned?)

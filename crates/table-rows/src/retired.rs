@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use chronik_iceberg::Field as Column;
-use chronik_schema::{Field, Format, SchemaId, Type};
+use chronik_schema::{Field, Format, Primitive, SchemaId, Type};
 
 use crate::evolve::{can_hold, optional};
 use crate::inherited::members;
@@ -20,17 +20,27 @@ pub(crate) struct Retired {
     pub(crate) tree: Type,
 }
 
+/// The names of properties whose values the latest version may not type as their producers meant.
+#[derive(Default)]
+pub(crate) struct Doubts {
+    /// They are dropped, and a later property has their type, as after a rename.
+    pub(crate) replaced: BTreeSet<String>,
+    /// An earlier version has given the same JSON another meaning.
+    pub(crate) reinterpreted: BTreeSet<String>,
+}
+
 /// Returns the `tree` of the version `id`, with those properties of the earlier versions that have a column or [need one](Mapping::inherited_properties).
-/// `replaced` gets the names of those among them whose type a later property has, as after a rename.
+/// `doubts` gets the properties whose columns have to be reported.
 pub(crate) fn with_retired(
     tree: Type,
     id: i32,
     mapping: &Mapping,
     schemas: &mut dyn Schemas,
-    replaced: &mut BTreeSet<String>,
+    doubts: &mut Doubts,
 ) -> Result<(Type, Option<Retired>), Unavailable> {
     let (used, found) = with_earlier(tree.clone(), id, mapping, schemas)?;
-    replaced.extend(found.replaced);
+    doubts.replaced.extend(found.doubts.replaced);
+    doubts.reinterpreted.extend(found.doubts.reinterpreted);
     let names = found.unused;
     if names.is_empty() {
         return Ok((used, None));
@@ -44,8 +54,7 @@ pub(crate) fn with_retired(
 struct Dropped {
     /// The hashed names of those that the tree leaves out.
     unused: BTreeSet<u32>,
-    /// See [`with_retired`].
-    replaced: BTreeSet<String>,
+    doubts: Doubts,
 }
 
 fn with_earlier(
@@ -86,6 +95,9 @@ fn add(kind: &mut Type, earlier: &Type, columns: &[Column], mapping: &Mapping, d
                         && can_hold(&column.kind, &field.kind)
                 };
                 let column = columns.iter().find(is_its);
+                if own.position(&field.name).is_some_and(|at| reinterprets(&own.fields[at].kind, &field.kind)) {
+                    dropped.doubts.reinterpreted.insert(field.name.clone());
+                }
                 match own.position(&field.name) {
                     Some(at) => add(
                         &mut fields[at].kind,
@@ -97,7 +109,7 @@ fn add(kind: &mut Type, earlier: &Type, columns: &[Column], mapping: &Mapping, d
                     None if column.is_some() || mapping.inherited_properties.contains(&name_hash(&field.name)) => {
                         let follows =
                             |later: &Field| later.kind == field.kind && earlier.position(&later.name).is_none();
-                        dropped.replaced.extend(own.fields.iter().any(follows).then(|| field.name.clone()));
+                        dropped.doubts.replaced.extend(own.fields.iter().any(follows).then(|| field.name.clone()));
                         fields.push(field.clone());
                     }
                     None => _ = dropped.unused.insert(name_hash(&field.name)),
@@ -108,5 +120,23 @@ fn add(kind: &mut Type, earlier: &Type, columns: &[Column], mapping: &Mapping, d
             }
         }
         _ => {}
+    }
+}
+
+/// Returns whether a type reads the numbers or strings of an `earlier` one with another unit, scale or encoding.
+fn reinterprets(kind: &Type, earlier: &Type) -> bool {
+    let [kind, earlier] = [kind, earlier].map(|kind| optional(kind).map_or(kind, |(_, inner)| inner));
+    match (kind, earlier) {
+        (Type::List(own), Type::List(earlier)) | (Type::Map(_, own), Type::Map(_, earlier)) => {
+            reinterprets(own, earlier)
+        }
+        (Type::Primitive(own), Type::Primitive(earlier)) => match (own, earlier) {
+            (Primitive::Time { unit_nanos: own, .. }, Primitive::Time { unit_nanos: earlier, .. }) => own != earlier,
+            (Primitive::Decimal { scale: own, .. }, Primitive::Decimal { scale: earlier, .. }) => own != earlier,
+            (Primitive::Decimal { .. }, Primitive::Bytes | Primitive::String)
+            | (Primitive::Bytes, Primitive::String) => true,
+            _ => false,
+        },
+        _ => false,
     }
 }

@@ -234,7 +234,12 @@ impl OpenTable<'_> {
             histories: image.log_histories(topic, set_backs),
             key_scope: if has_partitions { scope_of_partitions(topic) } else { KeyScope::Partition },
             ends: ends.written.clone().unwrap_or_else(stable_ends),
-            registry: Registry::new(schemas, !ends.has_schemas, image.has_foreign_schema_ids(&topic.name)),
+            registry: Registry::new(
+                schemas,
+                !ends.has_schemas,
+                image.has_foreign_schema_ids(&topic.name),
+                self.mapping.inherited_key_schemas.clone(),
+            ),
             rows: RowWriter::new(self.mapping.clone(), options),
             progress: self.progress.clone(),
             keys: None,

@@ -26,6 +26,8 @@ pub(crate) struct Registry {
     accepted_ids: Option<BTreeSet<i32>>,
     /// After a question for the latest schema: whether it is a JSON Schema or absent. Any other makes bad rows.
     pub(crate) has_json_subject: Option<bool>,
+    /// See [`chronik_table_rows::Mapping::inherited_key_schemas`].
+    inherited_key_schemas: BTreeSet<u32>,
     /// The last number at the start of a key that was no schema ID, and whether that key could be a plain number.
     other_key_id: (i32, bool),
 }
@@ -39,8 +41,14 @@ fn unreadable(cause: &str) -> String {
 }
 
 impl Registry {
-    pub(crate) fn new(schemas: ValueSchemas, may_be_behind: bool, has_foreign_ids: bool) -> Registry {
+    pub(crate) fn new(
+        schemas: ValueSchemas,
+        may_be_behind: bool,
+        has_foreign_ids: bool,
+        inherited_key_schemas: BTreeSet<u32>,
+    ) -> Registry {
         Registry {
+            inherited_key_schemas,
             schemas,
             failure: String::new(),
             may_be_behind,
@@ -91,7 +99,7 @@ impl Registry {
         // A big-endian long looks like an ID too, also with the timestamp and the counter of a window after it.
         let may_be_number = matches!(key.len(), 8 | 12 | 16 | 20 | 24) && are_plain;
         let is_number = may_be_number && known.contains(&NUMBER_KEYS);
-        if known.contains(&id.unsigned_abs()) {
+        if known.contains(&id.unsigned_abs()) || self.inherited_key_schemas.contains(&id.unsigned_abs()) {
             return Ok(Some(id.unsigned_abs()));
         }
         if is_number || self.other_key_id == (id, may_be_number) {

@@ -47,7 +47,8 @@ impl Replaced {
         let address = address(name, record);
         let waits = |error: CatalogError| Trouble::Wait(error.to_string());
         let image = context.tables.handles.metadata.image();
-        let has_doubts = image.is_level_13() && image.topic(name).is_some_and(|topic| topic.id == record.head.topic_id);
+        let has_same_topic = image.topic(name).is_some_and(|topic| topic.id == record.head.topic_id);
+        let has_doubts = image.is_level_13() && has_same_topic;
         drop(image);
         let old = match catalog.load(&address).await {
             // A rebuild is also the remedy for such a table.
@@ -64,7 +65,14 @@ impl Replaced {
             let (metadata, property) = (&old.metadata, old.metadata.properties.get(MAPPING_PROPERTY));
             let mapping =
                 Mapping::load(&metadata.current_schema().fields, metadata.last_column_id, property.map(String::as_str));
-            self.next_mapping = mapping.ok().map(|mapping| mapping.successor());
+            let keys = progress::find(metadata).map(|found| found.property.key_schemas).unwrap_or_default();
+            self.next_mapping = mapping.ok().map(|mapping| {
+                let mut next = mapping.successor();
+                if has_same_topic {
+                    next.inherited_key_schemas = mapping.inherited_key_schemas.into_iter().chain(keys).collect();
+                }
+                next
+            });
             // Version 0.13 took a reused Protobuf number for a rename, and the rebuild is the remedy for that.
             let flaws = record.head.totals.flaws;
             if flaws.has_old_rows || (flaws.mixed_columns > 0 && record.acknowledged_sequence > 0) {

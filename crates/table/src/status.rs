@@ -263,7 +263,9 @@ fn flaws(table: &Table, open: OpenFlaws, key_scope: KeyScope) -> Option<String> 
                replaces them by the records that the topic still has";
     let mixed = "a column may have the values of two fields, because a name has passed from one to the other: a Protobuf \
                  name has had two numbers, an Avro alias has given a field the name of another or has freed a name for a new one, or the \
-                 rebuild has not found a rename that the replaced table had, as in a deleted version. Tell such rows apart by `_schema_id`";
+                 rebuild has not found a rename that the replaced table had, as in a deleted version. Tell such rows apart by `_schema_id`. Or the \
+                 latest version types JSON without a schema ID, and an earlier one gave a property another unit of time, scale or encoding: \
+                 the values of older records are then wrong. Give such a property a new name";
     let split = "the values of a field may lie in two columns, so a query of one misses rows: the field has got another type, as \
                  in `price_double` beside `price`, or another name that the table cannot follow, or two types of event \
                  give one name different types. Read both with `coalesce`, or by `_schema_id` if one also has another field. Or some \

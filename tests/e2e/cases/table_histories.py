@@ -2,6 +2,7 @@
 
 import itertools
 
+from harness import commands
 from harness.context import equal
 from harness.registry import breadth, case
 from harness.schema_registry import Registry, framed
@@ -117,3 +118,17 @@ def a_skipped_version_of_an_import_hides_no_rename_of_the_schema_itself(cx):
         ids.append(register(cx, f"{topic}-value", f'import "person.proto"; message User {{ string {name} = 1; }}', references=references))
     found = write(cx, topic, [framed(schema_id, b"\0\x0a\1m") for schema_id in ids])
     equal(([row["email"] for row in rows(cx, topic)], found["reason"]), (["m", "m"], None))
+
+
+@case(**OWN)
+def a_rebuild_stops_at_a_new_key_schema_although_the_registry_has_lost_the_old_one(cx):
+    topic, registry = cx.topic(1, APPEND | {"chronik.table": "upsert"}), Registry(cx.broker)
+    old = registry.register(f"{topic}-key", '"int"')
+    send(cx, topic, [(framed(old, b"\2"), "1")])
+    until(cx.broker, topic, rows=1, behind_offsets=0)
+    for query in "", "?permanent=true":
+        registry("DELETE", f"/subjects/{topic}-key{query}")
+    send(cx, topic, [(framed(registry.register(f"{topic}-key", '"long"'), b"\2"), "2")])
+    until(cx.broker, topic, state="stopped")
+    ended = commands.run(cx, "table", "rebuild", topic, "--yes", "--http", f"127.0.0.1:{cx.broker.http_port}", code=10)
+    assert "another schema than earlier keys" in " ".join(ended.error.split()), ended

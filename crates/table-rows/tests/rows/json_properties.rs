@@ -171,3 +171,39 @@ fn an_alias_of_an_undeclared_property_is_reported() {
     table.send(2, json!({"total": 6}));
     assert_eq!(splits(&table), 1);
 }
+
+#[test]
+fn a_property_that_has_got_another_unit_scale_or_encoding_is_reported() {
+    let time = |name: &str| format!("{{'type':'integer','title':'io.debezium.time.{name}','connect.type':'int64'}}");
+    let decimal = |scale: u8| {
+        format!(
+            "{{'type':'number','title':'org.apache.kafka.connect.data.Decimal','connect.type':'bytes','connect.parameters':{{'scale':'{scale}'}}}}"
+        )
+    };
+    let (text, bytes) = ("{'type':'string'}".to_owned(), "{'type':'string','connect.type':'bytes'}".to_owned());
+    for (kinds, value, mixed) in [
+        ([time("Timestamp"), time("MicroTimestamp")], "1700000000000", 1),
+        ([decimal(2), decimal(4)], "\"BNI=\"", 1),
+        ([text, bytes], "\"BNI=\"", 1),
+        (["{'type':'integer'}".to_owned(), time("Timestamp")], "1700000000000", 0),
+        ([decimal(2), decimal(2)], "\"BNI=\"", 0),
+    ] {
+        let mut table = Table::of(
+            Format::Json,
+            &kinds.clone().map(|kind| format!("{{'type':'object','properties':{{'p':{kind}}}}}")),
+        );
+        table.send_bytes(format!("{{\"p\":{value}}}"));
+        assert_eq!((table.errors(), table.writer.mapping().mixed_columns()), (vec![String::new()], mixed), "{kinds:?}");
+    }
+}
+
+#[test]
+fn a_rebuild_keeps_the_report_of_a_name_that_a_dotted_one_has_taken() {
+    let versions = [json_object(&[("a.b", "integer")]), json_object(&[("a.b", "integer"), ("a_b", "integer")])];
+    let mut table = Table::of(Format::Json, &versions);
+    table.send(1, json!({"a.b": 1}));
+    table.send(2, json!({"a.b": 2, "a_b": 20}));
+    let mut next = rebuilt(&mut table, &versions);
+    next.send(2, json!({"a.b": 2, "a_b": 20}));
+    assert_eq!((splits(&table), splits(&next)), (1, 1));
+}

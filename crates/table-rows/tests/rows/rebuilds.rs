@@ -123,3 +123,15 @@ fn a_rebuild_that_is_to_undo_a_false_rename_inherits_none_of_its_names() {
     (table.writer, table.files, table.registry.uncompared) = (RowWriter::new(next, APPEND), Vec::new(), vec![1]);
     assert_eq!(read(&mut table, &sent, &[0, 1, 2]), sent.map(|(_, row)| row));
 }
+
+#[test]
+fn a_rebuild_keeps_the_report_of_a_name_in_another_case_in_any_order() {
+    let sent = [(1, json!({"ID": 1})), (2, json!({"ID": 2, "id": 20}))];
+    for order in [[0, 1], [1, 0]] {
+        let mut table = Table::of(Format::Avro, &["ID: 'int'", "ID: 'int'; id: 'int'"].map(avro));
+        let before = read(&mut table, &sent, &[0, 1]);
+        assert_eq!(reports(&table), 1);
+        rebuild(&mut table);
+        assert_eq!((read(&mut table, &sent, &order), reports(&table)), (before, 1), "{order:?}");
+    }
+}
