@@ -117,7 +117,7 @@ impl MetadataFixture {
         let (maintenance, metrics) = (Arc::<MaintenanceWaker>::default(), Arc::new(Metrics::new(threads)));
         let shutdown = Arc::new(Shutdown::new(Arc::clone(&maintenance)));
         let handles = MetadataHandles {
-            last_epoch: &|_| None,
+            directories: None,
             config: &config,
             settings: &settings,
             storage: &storage,

@@ -35,7 +35,7 @@ pub(crate) const WAL_END_PREFIX: &str = "wal-end-";
 pub enum CopyEvent {
     /// The file has an unreadable sector, and its copy has supplied the bytes.
     Used(PathBuf),
-    /// A start has found the file empty, or the checkpoint missing or damaged, and has put its copy in its place.
+    /// A start has found the file empty, missing or damaged, and has put its copy in its place.
     Refilled(PathBuf),
     /// The file has no copy until it is replaced or the node starts again.
     Missing { path: PathBuf, cause: String },

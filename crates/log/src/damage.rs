@@ -21,7 +21,8 @@ const SEGMENTS: ListFile<1> = ListFile { name: "damaged", magic: *b"CHKDAMGD" };
 /// Each entry has the base offset of a segment, and the start and the end of offsets in it.
 const LOST_OFFSETS: ListFile<3> = ListFile { name: "damaged-everywhere", magic: *b"CHKDMGEV" };
 /// Each entry has the start and the end of offsets.
-const GIVEN_UP: ListFile<2> = ListFile { name: "given-up", magic: *b"CHKGIVUP" };
+const GIVEN_UP: ListFile<2> = ListFile { name: GIVEN_UP_FILE, magic: *b"CHKGIVUP" };
+pub(crate) const GIVEN_UP_FILE: &str = "given-up";
 /// The file does not grow beyond this many segments: a disk with more is to be replaced.
 const ENTRIES_MAX: usize = 10_000;
 
@@ -247,7 +248,11 @@ impl<const N: usize> ListFile<N> {
     }
 
     fn read(&self, disk: &dyn Disk, directory: &Path) -> Option<Vec<(LogId, [Offset; N])>> {
-        let file = disk.open(&directory.join(self.name), OpenMode::Read).ok()?;
+        self.read_at(disk, &directory.join(self.name))
+    }
+
+    fn read_at(&self, disk: &dyn Disk, path: &Path) -> Option<Vec<(LogId, [Offset; N])>> {
+        let file = disk.open(path, OpenMode::Read).ok()?;
         let length = usize::try_from(file.length().ok()?)
             .ok()
             .filter(|length| *length <= self.magic.len() + ENTRIES_MAX * Self::ENTRY_BYTES + 4)?;
@@ -269,6 +274,11 @@ impl<const N: usize> ListFile<N> {
         };
         Some(entries.chunks(Self::ENTRY_BYTES).map(entry).collect())
     }
+}
+
+/// Returns whether a file is a whole list of given-up offsets.
+pub(crate) fn is_given_up_list(disk: &dyn Disk, path: &Path) -> bool {
+    GIVEN_UP.read_at(disk, path).is_some()
 }
 
 #[cfg(test)]

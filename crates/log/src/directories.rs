@@ -207,7 +207,7 @@ impl Directories {
         online: &[OnlineStore],
         is_open: &dyn Fn(LogId) -> bool,
     ) -> bool {
-        let copies = self.copies(online);
+        let copies = self.copies(online, false);
         let mut has_changed = false;
         for (log, copies) in copies.iter().filter(|(log, _)| !is_open(**log)) {
             let held = image.partition(log.topic, log.partition).filter(|held| held.replicas.contains(&own));
@@ -216,14 +216,15 @@ impl Directories {
         has_changed
     }
 
-    /// Returns the stores that have each log, with its last epoch and its end.
-    fn copies(&self, online: &[OnlineStore]) -> BTreeMap<LogId, Vec<(StoreId, LogEnd)>> {
+    /// Returns the stores that have each log, with its last epoch and its end. An emptied log has an epoch if it `keeps_epoch`.
+    fn copies(&self, online: &[OnlineStore], keeps_epoch: bool) -> BTreeMap<LogId, Vec<(StoreId, LogEnd)>> {
         let mut copies = BTreeMap::<_, Vec<_>>::new();
         for store in online {
             let storage = &self.open[usize::from(store.index)].storage;
             for log in storage.log_ids().into_iter().filter_map(|id| storage.log(id)) {
                 let end = log.log_end_offset();
-                copies.entry(log.id()).or_default().push((store.id, (log.epoch_at(end - 1), end)));
+                let epoch = log.epoch_at(end - 1).or_else(|| log.epoch_at(end).filter(|_| keeps_epoch && end > 0));
+                copies.entry(log.id()).or_default().push((store.id, (epoch, end)));
             }
         }
         copies
@@ -232,7 +233,7 @@ impl Directories {
     /// See [`Ledger::adopt_latest`]. The choice is durable when this returns.
     pub fn adopt_latest(&self) -> Result<(), DirectoryError> {
         let online = self.online(|_| false);
-        let (open, copies) = (Vec::from_iter(online.iter().map(|store| store.id)), self.copies(&online));
+        let (open, copies) = (Vec::from_iter(online.iter().map(|store| store.id)), self.copies(&online, true));
         self.change(|ledger| {
             copies.iter().filter(|(log, copies)| ledger.adopt_latest(**log, &open, copies)).count() > 0
         })

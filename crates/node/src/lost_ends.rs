@@ -24,9 +24,9 @@ pub(crate) fn find(directories: &Directories) -> Result<Option<BTreeSet<LogId>>,
     Ok(lost)
 }
 
-/// Finds the replicas again whose moves an older `data_dir` lacks.
+/// Finds the replicas again whose moves an older `data_dir` lacks. The disk that shows this may return only at a later start.
 pub(crate) fn adopt_moved(directories: &Directories) -> Result<(), StartError> {
-    if has_lost_metadata(directories)? {
+    if find(directories)?.is_some() {
         directories.adopt_latest()?;
     }
     Ok(())

@@ -4,6 +4,7 @@ import shutil
 import signal
 import struct
 
+from confluent_kafka import TopicPartition
 from harness import commands, tiering
 from harness.context import equal, eventually
 from harness.disks import generation, give, move
@@ -137,6 +138,8 @@ def after_a_crash_it_is_reported(cx):
         # The node has just saved its ledger, as it does twice a minute.
         assert_refused(node, "newer than data_dir")
     else:
+        refused = commands.run(cx, "repair", "-d", node.data_dir, bootstrap=False, code=None)
+        assert "newer than data_dir" in " ".join(refused.error.split()), refused
         node.start()
         wait_for_problem(cx, "RECORDS_LOST")
 
@@ -192,6 +195,35 @@ def so_does_a_replica_that_has_moved_since(cx):
 
 @breadth
 @case(**OWN)
+def a_moved_replica_without_records_is_still_the_latest(cx):
+    node = cx.use(cx.new_broker("node"))
+    first, second = give(node, "data", "second")
+    node.start()
+    commands.run(cx, "setting", "set", f"cordoned.log.dirs={second}", "--broker", 1)
+    topic = cx.topic()
+    produce_all(cx.producer(), topic, [(None, b"deleted")])
+    commands.run(cx, "setting", "unset", "cordoned.log.dirs", "--broker", 1)
+    equal(node.stop(), 0)
+    snapshot = shutil.copytree(first, cx.directory / "snapshot")
+    equal(move(node.start(), topic, 0, second), 0)
+    eventually(lambda: not segments(first), "the replica has moved", timeout_s=90)
+    produce_all(cx.producer(), topic, [(None, b"deleted")] * 2)
+    admin = cx.admin()
+    # A new client finds no leader for DeleteRecords until it has the topic's metadata.
+    admin.list_topics(topic, 30)
+    [deleted] = admin.delete_records([TopicPartition(topic, 0, 3)]).values()
+    deleted.result(60)
+    equal(node.stop(), 0)
+    shutil.rmtree(first)
+    snapshot.rename(first)
+    (second / "accept-disk").touch()
+    node.start()
+    produce_all(cx.producer(), topic, [(None, b"new")])
+    equal([(offset, value) for _, offset, value in read_all(cx, topic, 1)], [(3, b"new")])
+
+
+@breadth
+@case(**OWN)
 def the_log_names_the_tiered_offsets_that_an_older_data_dir_lacks(cx):
     node, store = cx.use(cx.new_broker("node")), Directory(cx)
     (other,) = give(node, "other")
@@ -207,3 +239,17 @@ def the_log_names_the_tiered_offsets_that_an_older_data_dir_lacks(cx):
     snapshot.rename(node.data_dir)
     (other / "accept-disk").touch()
     assert "may have lost the tiered segments with the offsets 0 to " in node.start().log_path.read_text()
+
+
+@breadth
+@case(**OWN)
+def a_start_restores_the_list_of_given_up_offsets_and_removes_an_unused_consent(cx):
+    node, *_ = with_old_copy(cx)
+    commands.run(cx, "repair", "-d", node.data_dir, "--accept-data-loss", "--force", bootstrap=False)
+    path, consent = node.data_dir / "metadata/given-up", node.data_dir / "accept-disk"
+    whole = path.read_bytes()
+    for harm in path.unlink, lambda: path.write_bytes(b""), lambda: path.write_bytes(whole[:-1] + bytes([whole[-1] ^ 1])):
+        harm()
+        consent.touch()
+        equal(node.start().stop(), 0)
+        equal((path.read_bytes(), consent.exists()), (whole, False))

@@ -139,9 +139,8 @@ impl Mounts {
                 let facts = if disk.is_empty { DiskFacts::default() } else { disk.found };
                 self.notes.set_disk(&directory.path, mount_point, facts);
             }
-            let is_accepted = !accepted.is_empty() || data_disk.is_some_and(|(_, disk)| disk.is_accepted);
-            // A further store needs the file for its own check, and removes it.
-            if is_accepted && !directory.is_further_store {
+            // A further store needs the file for its own check, and removes it. An unused one would accept a later failure.
+            if !directory.is_further_store {
                 let _ = fs::remove_file(directory.path.join(ACCEPT));
             }
         }

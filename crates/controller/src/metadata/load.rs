@@ -10,6 +10,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use chronik_consensus::{Membership, Message, SavedSnapshot, Settings as MemberSettings};
+use chronik_log::directories::Directories;
 use chronik_log::directories::set_back::{self, Cause};
 use chronik_log::disk::Disk;
 use chronik_log::snapshot::{self as snapshot_file, Snapshot, SnapshotError};
@@ -26,7 +27,7 @@ use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::Metrics;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
-use chronik_state::ids::{LeaderEpoch, LogId};
+use chronik_state::ids::LogId;
 use chronik_state::metadata::record::{BrokerRecord, Endpoint, Record};
 use chronik_state::metadata::succession::TakenOver;
 use chronik_state::metadata::{
@@ -103,8 +104,8 @@ pub struct MetadataHandles<'a> {
     pub shutdown: &'a Arc<Shutdown>,
     pub metrics: &'a Arc<Metrics>,
     pub maintenance: &'a Arc<MaintenanceWaker>,
-    /// Returns the highest leader epoch that the node's disks have of a partition.
-    pub last_epoch: &'a dyn Fn(LogId) -> Option<LeaderEpoch>,
+    /// `None` stands for `storage` alone.
+    pub directories: Option<&'a Directories>,
 }
 
 impl Metadata {
@@ -121,7 +122,7 @@ impl Metadata {
         cluster_id: &str,
         outbox: mpsc::UnboundedSender<Message>,
     ) -> Result<Self, LoadError> {
-        let MetadataHandles { config, settings, storage, shutdown, metrics, maintenance, last_epoch } = handles;
+        let MetadataHandles { config, settings, storage, shutdown, metrics, maintenance, directories } = handles;
         let disk = storage.shared_disk();
         let log = storage.create(LogId::METADATA, log_config())?;
         let own_id = raft_id(directory_id(&identity.directory_id));
@@ -162,7 +163,7 @@ impl Metadata {
         let mut raft = MetadataRaft::open(options, saved, now_ms())?;
         match (is_single(&members, own_id, raft.applied()), &config.cluster) {
             (false, None) => return Err(LoadError::OneOfSeveral),
-            (true, Some(cluster)) => grow(&mut raft, storage, config, cluster, identity)?,
+            (true, Some(cluster)) => grow(&mut raft, storage, directories, config, cluster, identity)?,
             _ => {}
         }
         if !alone && identity.founded_alone {
@@ -178,7 +179,7 @@ impl Metadata {
             set_back::forget(storage.disk(), &config.data_dir, Cause::LostEnd).map_err(LoadError::SetBack)?;
         } else if alone {
             broker_epoch = lead_alone(&mut raft, config, identity)?;
-            pass_used_epochs(&mut raft, storage, config, last_epoch)?;
+            pass_used_epochs(&mut raft, storage, config, directories)?;
             declare_set_back(&mut raft, storage, config, Cause::Accepted)?;
             declare_set_back(&mut raft, storage, config, Cause::LostEnd)?;
         }
@@ -237,7 +238,7 @@ fn is_single(members: &Membership, own_id: u64, snapshot: &Image) -> bool {
 }
 
 /// Makes a single node the first member of a cluster, and reserves the numbers of its peers. The snapshot completes that.
-fn grow(raft: &mut MetadataRaft, storage: &Storage, config: &Config, cluster: &ClusterConfig, identity: &Identity) -> Result<(), LoadError> {
+fn grow(raft: &mut MetadataRaft, storage: &Storage, directories: Option<&Directories>, config: &Config, cluster: &ClusterConfig, identity: &Identity) -> Result<(), LoadError> {
     raft.member.campaign();
     settle_alone(raft)?;
     if raft.applied().succession().last().is_some_and(|leader| *leader != directory_id(&identity.directory_id)) {
@@ -245,6 +246,7 @@ fn grow(raft: &mut MetadataRaft, storage: &Storage, config: &Config, cluster: &C
         return Err(LoadError::Follower);
     }
     lead_alone(raft, config, identity)?;
+    pass_used_epochs(raft, storage, config, directories)?;
     let peers: Vec<_> = cluster.peers.iter().map(|peer| (peer.id, peer_endpoints(peer))).collect();
     let controller = raft.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
     let records = controller.grow_from_single(config.node_id, &peers, config.levels().max);
@@ -296,10 +298,12 @@ fn lead_alone(raft: &mut MetadataRaft, config: &Config, identity: &Identity) -> 
 }
 
 /// The metadata of a single node can go back in time, while another disk keeps its records.
-fn pass_used_epochs(raft: &mut MetadataRaft, storage: &Storage, config: &Config, last_epoch: &dyn Fn(LogId) -> Option<LeaderEpoch>) -> Result<(), LoadError> {
-    let has_lost_entries = set_back::is_first_marked(storage.disk(), &config.data_dir).map_err(LoadError::SetBack)?;
+fn pass_used_epochs(raft: &mut MetadataRaft, storage: &Storage, config: &Config, directories: Option<&Directories>) -> Result<(), LoadError> {
+    // Only the disk that is away may be able to show that.
+    let may_have_lost = directories.is_some_and(|all| !all.offline.is_empty())
+        || set_back::is_first_marked(storage.disk(), &config.data_dir).map_err(LoadError::SetBack)?;
     let controller = raft.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
-    let records = controller.pass_used_epochs(last_epoch, has_lost_entries);
+    let records = controller.pass_used_epochs(|log| directories?.last_epoch(log), may_have_lost);
     if !records.is_empty() {
         raft.propose(&records, |_| {}).map_err(|error| LoadError::Alone(error.to_string()))?;
         settle_alone(raft)?;

@@ -1,4 +1,5 @@
-//! Makes each file and its copy equal at a start. The file decides, unless it cannot be read or was emptied, or is a lost or damaged checkpoint.
+//! Makes each file and its copy equal at a start. The file decides, unless it cannot be read or was emptied, or is a lost or damaged checkpoint
+//! or list of given-up offsets.
 
 use std::io::{self, IoSlice};
 use std::path::Path;
@@ -6,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use super::{CopyEvent, CopyingDisk, is_current, is_emptied, original_of};
 use crate::checkpoint::is_mended_by;
+use crate::damage::{GIVEN_UP_FILE, is_given_up_list};
 use crate::disk::{DiskFile, OpenMode, is_bad_sector};
 
 const PIECE_BYTES: usize = 64 << 10;
@@ -26,6 +28,7 @@ impl CopyingDisk {
     pub(super) fn reconcile(&self) -> io::Result<()> {
         self.remove_outdated_vote()?;
         self.restore_checkpoint()?;
+        self.restore_given_up()?;
         self.may_lack_inodes.store(true, Ordering::Relaxed);
         let is_full = self.lacks_inodes() || self.free_bytes() < START_BYTES;
         for directory in [&self.root, &self.metadata, &self.metadata_log] {
@@ -74,12 +77,23 @@ impl CopyingDisk {
                     && is_mended_by(None, &copy).unwrap_or(false)
             }
         };
-        if is_needed {
-            copy.sync()?;
-            self.disk.rename(&copy_path, &path)?;
-            self.disk.sync_directory(&self.root)?;
-            (self.report)(CopyEvent::Refilled(path));
-        }
+        if is_needed { self.refill(&self.root, &path, &copy_path) } else { Ok(()) }
+    }
+
+    /// Without that list, a replica with a gap counts as whole. The node removes its copy first.
+    fn restore_given_up(&self) -> io::Result<()> {
+        let path = self.metadata.join(GIVEN_UP_FILE);
+        let copy_path = self.copy_of(&path).expect("the files of the metadata have copies");
+        let is_needed =
+            is_given_up_list(self.disk.as_ref(), &copy_path) && !is_given_up_list(self.disk.as_ref(), &path);
+        if is_needed { self.refill(&self.metadata, &path, &copy_path) } else { Ok(()) }
+    }
+
+    fn refill(&self, directory: &Path, path: &Path, copy_path: &Path) -> io::Result<()> {
+        self.disk.open(copy_path, OpenMode::Read)?.sync()?;
+        self.disk.rename(copy_path, path)?;
+        self.disk.sync_directory(directory)?;
+        (self.report)(CopyEvent::Refilled(path.to_owned()));
         Ok(())
     }
 

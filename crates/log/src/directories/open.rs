@@ -108,7 +108,7 @@ impl Directories {
                 set_back::mark(first.disk(), &root, store, set_back::Cause::Accepted).map_err(failed)?;
             }
             let first_lsn = first.durable_lsn();
-            note_lost_end(&first, &ledger, &judged)?;
+            note_lost_end(&first, &ledger, &judged, true)?;
             let mut labels =
                 Vec::from_iter(judged.iter_mut().filter_map(|(_, found)| Some(&mut found.as_mut().ok()?.1)));
             let start = u128::from_be_bytes(new_id()) as StartId;
@@ -123,6 +123,7 @@ impl Directories {
             judged = each(judged, opening.timeout, claim);
         } else {
             check_copy(first.disk(), &root, &ledger, &judged)?;
+            note_lost_end(&first, &ledger, &judged, false)?;
         }
         let now_ms = opening.now_ms;
         let with_first = |found| (found, Arc::clone(&first));
@@ -238,11 +239,13 @@ impl Opening<'_> {
     }
 }
 
-/// Marks the loss if a label shows that `data_dir` has had more entries. A node that may accept no loss by itself fails instead.
+/// Marks the loss if a label shows that `data_dir` has had more entries. A command fails instead, and so does a node that may
+/// accept no loss by itself.
 fn note_lost_end(
     first: &Storage,
     ledger: &Ledger,
     judged: &Progress<(Candidate, Label)>,
+    starts: bool,
 ) -> Result<(), DirectoryError> {
     let (disk, root) = (first.disk(), first.directory());
     let failed = |source| DirectoryError::Ledger { path: root.to_owned(), source };
@@ -251,7 +254,7 @@ fn note_lost_end(
     else {
         return Ok(());
     };
-    let may_accept = found.is_accepted || found.options.accepted_loss != AcceptedLoss::Nothing;
+    let may_accept = found.is_accepted || (starts && found.options.accepted_loss != AcceptedLoss::Nothing);
     if !may_accept && !set_back::is_first_marked(disk, root).map_err(failed)? {
         return Err(DirectoryError::Unusable { path: path.clone(), reason: Rejection::Newer.to_string() });
     }

@@ -55,12 +55,14 @@ impl ControllerLayer {
         let directory_id = directory_id(&identity.directory_id);
         let leads_alone = config.cluster.is_none() && !config.follows();
         let lost = if leads_alone { lost_ends::find(&runtime.stores.directories)? } else { None };
-        if leads_alone {
+        if leads_alone || (config.cluster.is_some() && identity.founded_alone) {
             lost_ends::adopt_moved(&runtime.stores.directories)?;
+        }
+        if leads_alone {
             lost_partitions::check(&runtime.stores.directories, identity, lost.as_ref())?;
         }
-        let last_epoch = &|log| runtime.stores.directories.last_epoch(log);
-        let handles = MetadataHandles { config, settings, storage, shutdown, metrics, maintenance, last_epoch };
+        let directories = Some(&runtime.stores.directories);
+        let handles = MetadataHandles { config, settings, storage, shutdown, metrics, maintenance, directories };
         let metadata = Metadata::load(handles, identity, &cluster_id, outbox)?;
         if leads_alone {
             lost_ends::recover(&runtime.stores.directories, &metadata.image(), lost.as_ref())?;
