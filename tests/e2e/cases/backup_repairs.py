@@ -104,6 +104,7 @@ def a_backup_that_has_not_learnt_of_a_repair_hides_it_from_no_later_one(cx):
     for source, target in (path, cx.directory / "aside"), (cx.directory / "aside", path):
         node.stop()
         source.rename(target)
+        path.with_name(".given-up.copy").unlink(missing_ok=True)
         node.start()
         said = backups.run("create").error
         equal(f"backup {first} has records" in said, target == path)
