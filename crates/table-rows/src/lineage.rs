@@ -82,8 +82,10 @@ struct Claim {
 }
 
 /// Notes the first record of a schema's `message`, and marks the columns that split or mix the fields of the schemas read so far.
+/// The table had the mapping `before` until this record.
 pub(crate) fn check_columns(
     mapping: &mut Mapping,
+    before: &Mapping,
     source: &Source<'_>,
     (format, message): (Format, usize),
     schemas: &mut dyn Schemas,
@@ -93,22 +95,32 @@ pub(crate) fn check_columns(
     }
     let mut versions = neighbours(mapping, source, format, schemas)?;
     let has_breaks = schemas.breaks(source.schema_id)?.iter().any(|(_, is_of_imports)| !is_of_imports);
-    compare(mapping, source, &versions, |version| version.rank);
+    compare(mapping, before, source, &versions, |version| version.rank);
     // A version that was deleted and registered again may have records from its earlier place, which its ID still shows.
     if has_breaks && !versions.is_sorted_by_key(|version| version.id) {
         versions.sort_by_key(|version| version.id);
-        compare(mapping, source, &versions, |version| version.id);
+        compare(mapping, before, source, &versions, |version| version.id);
     }
     Ok(())
 }
 
 /// Marks the columns that depart from the fields of the `versions`, which are sorted by `place`.
-fn compare(mapping: &mut Mapping, source: &Source<'_>, versions: &[Neighbour], place: fn(&Neighbour) -> i32) {
+fn compare(
+    mapping: &mut Mapping,
+    before: &Mapping,
+    source: &Source<'_>,
+    versions: &[Neighbour],
+    place: fn(&Neighbour) -> i32,
+) {
     let (mut lines, mut departures) = (Lines::default(), Departures::default());
-    for neighbour @ Neighbour { rank, is_read, whole, .. } in versions {
-        // The records of a schema keep their columns, so its plan shows where they are.
+    for neighbour @ Neighbour { id, rank, is_read, whole } in versions {
+        // The plan of a schema shows where its rows are. Shifted Protobuf numbers can change it with this very record.
+        let is_earlier = *id != source.schema_id;
         let source = Source { tree: &whole.kind, schema_id: *rank, ..*source };
-        let step = is_read.then(|| evolve(mapping, &source).ok()).flatten().map(|(_, step)| step);
+        let plan = |of: &Mapping| evolve(of, &source).ok();
+        let earlier =
+            || is_earlier.then(|| plan(before)).flatten().filter(|(it, _)| it.last_column_id == before.last_column_id);
+        let step = is_read.then(|| earlier().or_else(|| plan(mapping))).flatten().map(|(_, step)| step);
         let (rank, has_database_columns) = (place(neighbour), source.has_database_columns);
         let mut version = Version { rank, has_database_columns, departures: &mut departures };
         lines.advance(std::slice::from_ref(whole), false, &|_| step.as_ref(), &mut version);

@@ -406,7 +406,7 @@ impl Plans {
             return Err(Obstacle::NeedsNewFile);
         }
         if let Encoding::Registered { schema, message, .. } = &encoding {
-            check_columns(&mut mapping, &source, (schema.format(), *message), lookup.schemas)?;
+            check_columns(&mut mapping, &self.mapping, &source, (schema.format(), *message), lookup.schemas)?;
         }
         if changes_columns {
             self.has_new_columns = true;

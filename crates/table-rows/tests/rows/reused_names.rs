@@ -193,6 +193,12 @@ fn no_field_is_split_or_mixed_without_a_report() {
     assert!(flawed > seeds / 10, "only {flawed} histories are hard");
 }
 
+#[test]
+fn rows_count_where_they_are_although_a_later_version_changes_the_plan_of_their_schema() {
+    let (found, reported) = read(Form::Message, &parse("c=0 | d=1 e=0 | d=1 e=0 c=2 | d=1 c=0"), &[1, 4]);
+    assert!(found.is_split && reported.is_split, "{found:?}, {reported:?}");
+}
+
 fn exchanged_names() -> Table {
     let versions = parse("a=0 b=1 | b<a=0 a<b=1");
     Table::of(Format::Avro, &[0, 1].map(|version| Form::Record.schema(&versions[version])))
