@@ -96,6 +96,10 @@ pub(crate) fn check_columns(
     let mut versions = neighbours(mapping, source, format, schemas)?;
     let has_breaks = schemas.breaks(source.schema_id)?.iter().any(|(_, is_of_imports)| !is_of_imports);
     compare(mapping, before, source, &versions, |version| version.rank);
+    // The later records of those schemas go by the new plans.
+    if mapping.origins.values().any(|origin| origin.is_renumbered) {
+        compare(mapping, &mapping.clone(), source, &versions, |version| version.rank);
+    }
     // A version that was deleted and registered again may have records from its earlier place, which its ID still shows.
     if has_breaks && !versions.is_sorted_by_key(|version| version.id) {
         versions.sort_by_key(|version| version.id);

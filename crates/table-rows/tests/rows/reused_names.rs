@@ -195,8 +195,12 @@ fn no_field_is_split_or_mixed_without_a_report() {
 
 #[test]
 fn rows_count_where_they_are_although_a_later_version_changes_the_plan_of_their_schema() {
-    let (found, reported) = read(Form::Message, &parse("c=0 | d=1 e=0 | d=1 e=0 c=2 | d=1 c=0"), &[1, 4]);
-    assert!(found.is_split && reported.is_split, "{found:?}, {reported:?}");
+    for (versions, order) in
+        [("c=0 | d=1 e=0 | d=1 e=0 c=2 | d=1 c=0", &[1, 4][..]), ("d=0 | b=0 | a=0 d=1 | d=2 b=1 a=0", &[1, 2, 4, 2])]
+    {
+        let (found, reported) = read(Form::Message, &parse(versions), order);
+        assert!(found.is_split && reported.is_split, "{versions}: {found:?}, {reported:?}");
+    }
 }
 
 fn exchanged_names() -> Table {
