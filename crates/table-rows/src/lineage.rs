@@ -13,7 +13,7 @@ use crate::layout::ROOT_ID;
 use crate::mapping::Mapping;
 use crate::record::{Schemas, Unavailable};
 use crate::step::{Step, plan_bytes};
-use crate::versions::EARLIER_MAX;
+use crate::versions::{EARLIER_MAX, without_null};
 
 /// For the types of the versions before a schema, and for those after it.
 const SIDE_BYTES_MAX: usize = 8 << 20;
@@ -179,7 +179,7 @@ fn message_like(schema: &Schema, own: &Type) -> Option<usize> {
 
 /// Returns the full name and the aliases of a record or message.
 fn names(tree: &Type) -> (&str, &[String]) {
-    match optional(tree).map_or(tree, |(_, inner)| inner) {
+    match without_null(tree) {
         Type::Struct(record) => (&record.name, &record.aliases),
         _ => ("", &[]),
     }

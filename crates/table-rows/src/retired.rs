@@ -10,7 +10,7 @@ use crate::evolve::{can_hold, optional};
 use crate::inherited::members;
 use crate::mapping::{Mapping, name_hash};
 use crate::record::{Schemas, Unavailable};
-use crate::versions::EARLIER_MAX;
+use crate::versions::{EARLIER_MAX, without_null};
 
 /// The properties that only earlier versions have, and that have no column.
 pub(crate) struct Retired {
@@ -125,8 +125,7 @@ fn add(kind: &mut Type, earlier: &Type, columns: &[Column], mapping: &Mapping, d
 
 /// Returns whether a type reads the numbers or strings of an `earlier` one with another unit, scale or encoding.
 fn reinterprets(kind: &Type, earlier: &Type) -> bool {
-    let [kind, earlier] = [kind, earlier].map(|kind| optional(kind).map_or(kind, |(_, inner)| inner));
-    match (kind, earlier) {
+    match (without_null(kind), without_null(earlier)) {
         (Type::List(own), Type::List(earlier)) | (Type::Map(_, own), Type::Map(_, earlier)) => {
             reinterprets(own, earlier)
         }

@@ -209,6 +209,6 @@ fn counterpart(schema: &Schema, own: &Type) -> Option<Type> {
     })
 }
 
-fn without_null(kind: &Type) -> &Type {
+pub(crate) fn without_null(kind: &Type) -> &Type {
     optional(kind).map_or(kind, |(_, inner)| inner)
 }

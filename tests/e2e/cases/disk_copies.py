@@ -253,3 +253,14 @@ def a_start_restores_the_list_of_given_up_offsets_and_removes_an_unused_consent(
         consent.touch()
         equal(node.start().stop(), 0)
         equal((path.read_bytes(), consent.exists()), (whole, False))
+
+
+@breadth
+@case(**OWN)
+def an_operator_can_copy_a_segment_back_from_the_old_copy(cx):
+    node, topic, new, second = with_old_copy(cx)
+    [old] = segments(second)
+    shutil.copy(old, new)
+    node.start()
+    equal(values(cx, topic), VALUES)
+    assert "are damaged" not in node.log_path.read_text()
